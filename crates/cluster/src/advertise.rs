@@ -1,8 +1,8 @@
-//! The address that other members reach this one by.
+//! Determines the address that other members use to reach this one.
 //!
-//! Nobody notices a wrong one at once: members join, and fall out again when
-//! the answers to their probes go elsewhere. So it is derived from whom we want
-//! to reach, and never from what an interface happens to be called first.
+//! A wrong address is easy to miss: members join, and then drop out when their probes go
+//! unanswered. So the address is derived from the route to the seeds, never from the order of
+//! interfaces.
 
 use std::io;
 use std::net::IpAddr;
@@ -23,66 +23,62 @@ use crate::seeds::SeedResolver;
 #[cfg(test)]
 mod tests;
 
-/// The address, and why it is that.
+/// The advertised address and the reason why it was chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AdvertisedAddress {
-    /// The address.
     pub(crate) address: SocketAddr,
-    /// Why, for people.
+    /// A human-readable reason, for the log.
     pub(crate) reason: String,
-    /// The interface that has it, if the address was found out: it is followed.
+    /// The interface that has the address, if it was detected rather than configured. Changes to
+    /// its address are followed.
     pub(crate) interface: Option<String>,
 }
 
-/// There is no address that others could reach.
+/// The error that no address is reachable by other members.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}: set cluster_advertise_addr or CLUSTER_ADVERTISE_ADDR")]
 pub struct AdvertiseError {
-    /// What is missing.
     reason: &'static str,
-    /// Whether there may be an address later.
+    /// Whether a usable address may appear later.
     pub(crate) is_transient: bool,
 }
 
-/// What the decision is made from.
+/// The configuration and host state from which the advertised address is chosen.
 #[derive(Clone, Debug)]
 struct AdvertiseInputs {
-    /// Address that is bound.
     bind: SocketAddr,
-    /// What was configured.
+    /// The configured address to advertise, with an optional port.
     configured: Option<(IpAddr, Option<u16>)>,
-    /// Where the names of this member point.
+    /// The addresses that this member's names point to.
     host_ips: Vec<IpAddr>,
     /// The addresses of this machine.
     interfaces: Vec<LocalInterface>,
-    /// Whether this is a container.
+    /// Whether this process runs in a container.
     container: bool,
-    /// The first seed that there is a route to.
+    /// The route to the first seed that has one.
     seed: Option<SeedRoute>,
-    /// What the default routes send from.
+    /// The source addresses of the default routes.
     default: Vec<IpAddr>,
 }
 
-/// The way to somebody.
+/// The route to a seed: its address and our source address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct SeedRoute {
-    /// Who it is.
     to: IpAddr,
-    /// What we send from.
     source: IpAddr,
 }
 
-/// Addresses behind the default route, to which nothing is sent: for
-/// documentation (RFC 5737, RFC 3849).
+/// Documentation addresses (RFC 5737, RFC 3849) for looking up the default route. Nothing is sent
+/// to them.
 const ROUTE_PROBES: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
 
-/// What tells a process that it is in a container: Docker's file, and Podman's.
+/// The files whose presence indicates a Docker or Podman container.
 const CONTAINER_FILES: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
-/// Finds the address. Looks up seeds, if it takes them to know.
+/// Chooses the address to advertise. Resolves the seeds only if the choice depends on them.
 pub(crate) async fn decide(
     config: &ClusterConfig,
     seeds: &SeedResolver,
@@ -122,10 +118,9 @@ pub(crate) fn is_exposed(config: &ClusterConfig, advertised: &AdvertisedAddress)
     !configured && is_public(advertised.address.ip())
 }
 
-/// The address after `current`, if the machine has lost that one; `None` as long
-/// as there is nothing better. Another interface is considered once it is gone
-/// `for_long`, and a tunnel never: a VPN that takes the default route does not lead
-/// to the other members.
+/// Returns a replacement for the lost address `current`, or `None` if there is no better one yet.
+/// Other interfaces are considered only if the address has been gone `for_long`. Tunnels never are,
+/// because a VPN that takes over the default route does not lead to the other members.
 pub(crate) async fn find_replacement(
     current: &AdvertisedAddress,
     for_long: bool,
@@ -155,9 +150,9 @@ pub(crate) async fn find_replacement(
     is_better.then_some(next)
 }
 
-/// Whether this machine has lost an address that was found out.
+/// Returns whether a detected address has disappeared from this machine.
 pub(crate) fn is_lost(current: &AdvertisedAddress) -> bool {
-    // Where the system does not tell, nothing is known to have changed.
+    // If the interfaces cannot be read, assume that nothing has changed.
     let has = |interfaces: Vec<LocalInterface>| {
         let mut addresses = interfaces.iter().map(|interface| interface.address);
         addresses.any(|address| address == current.address.ip())
@@ -165,7 +160,7 @@ pub(crate) fn is_lost(current: &AdvertisedAddress) -> bool {
     current.interface.is_some() && interfaces().is_ok_and(|interfaces| !has(interfaces))
 }
 
-/// The address that an interface has in the place of the one it had.
+/// Returns another address of the same family on the interface of `current`.
 fn successor(current: &AdvertisedAddress, interfaces: &[LocalInterface]) -> Option<IpAddr> {
     let before = current.address.ip();
     let is_replacement = |it: &&LocalInterface| {
@@ -176,7 +171,7 @@ fn successor(current: &AdvertisedAddress, interfaces: &[LocalInterface]) -> Opti
     interfaces.iter().find(is_replacement).map(|it| it.address)
 }
 
-/// Whether an address means something on its own link only.
+/// Returns whether `ip` is link-local.
 fn is_link_local(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => ip.is_link_local(),
@@ -184,18 +179,15 @@ fn is_link_local(ip: IpAddr) -> bool {
     }
 }
 
-/// Whether an address may be reached from anywhere: neither loopback,
-/// link-local, for private use (RFC 1918, RFC 4193), shared (RFC 6598) nor for
-/// documentation.
+/// Returns whether an address is globally routable: not loopback, link-local, private (RFC 1918,
+/// RFC 4193), shared (RFC 6598) or for documentation.
 fn is_public(address: IpAddr) -> bool {
     let address = address.to_canonical();
     !(is_private(address) || address.is_unspecified() || is_documentation(address))
 }
 
-// === impl Facts ===
-
 impl AdvertiseInputs {
-    /// The address, if it takes no seed to know it.
+    /// Returns the address if it can be determined without resolving seeds.
     fn without_seeds(&self) -> Option<Result<AdvertisedAddress, AdvertiseError>> {
         if let Some((ip, port)) = self.configured {
             if ip.is_unspecified() {
@@ -231,7 +223,7 @@ impl AdvertiseInputs {
         ))
     }
 
-    /// The address.
+    /// Chooses the address to advertise.
     fn choose(&self) -> Result<AdvertisedAddress, AdvertiseError> {
         if let Some(known) = self.without_seeds() {
             return known;
@@ -261,7 +253,8 @@ impl AdvertiseInputs {
         }
     }
 
-    /// The address that a seed reaches us by, if that can be told.
+    /// Returns the address at which the seed can reach us and the reason, if that can be
+    /// determined.
     fn address_for_seed(&self, route: SeedRoute) -> Option<(IpAddr, String)> {
         let SeedRoute { to, source } = route;
         let interface = self.interface(source);
@@ -292,12 +285,13 @@ impl AdvertiseInputs {
         })
     }
 
-    /// Whether an address is of a family that is bound.
+    /// Returns whether `ip` is a unicast address of a family that the bound socket supports.
     fn is_supported(&self, ip: IpAddr) -> bool {
         (self.bind.is_ipv6() || ip.is_ipv4()) && !ip.is_unspecified() && !ip.is_multicast()
     }
 
-    /// Whether others may reach an address of ours, by what it looks like.
+    /// Returns whether a local address looks reachable for other hosts: not loopback, link-local or
+    /// on a container bridge.
     fn looks_reachable(&self, ip: IpAddr) -> bool {
         let bridge = self
             .interface(ip)
@@ -305,14 +299,14 @@ impl AdvertiseInputs {
         !ip.is_loopback() && !is_link_local(ip) && !bridge
     }
 
-    /// The interface that has an address.
+    /// Returns the interface that has `ip`.
     fn interface(&self, ip: IpAddr) -> Option<&LocalInterface> {
         self.interfaces
             .iter()
             .find(|interface| interface.address == ip)
     }
 
-    /// An address with the port that is bound.
+    /// Combines `ip` with the bound port into the result.
     #[expect(
         clippy::unnecessary_wraps,
         reason = "every way of the decision ends in a result"
@@ -326,7 +320,7 @@ impl AdvertiseInputs {
     }
 }
 
-/// No address.
+/// Returns the transient error that there is no address.
 fn no_address(reason: &'static str) -> Result<AdvertisedAddress, AdvertiseError> {
     Err(AdvertiseError {
         reason,
@@ -334,14 +328,14 @@ fn no_address(reason: &'static str) -> Result<AdvertisedAddress, AdvertiseError>
     })
 }
 
-/// The address that is sent from on the way to another. Sends nothing.
+/// Returns the source address of the route to `to`, without sending anything.
 fn source_address_for(to: IpAddr) -> io::Result<IpAddr> {
     let any: IpAddr = match to {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     let socket = UdpSocket::bind((any, 0))?;
-    // Any port but none.
+    // Any port other than 0 works.
     socket.connect((to, 9))?;
     socket.local_addr().map(|address| address.ip())
 }

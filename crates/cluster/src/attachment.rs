@@ -1,4 +1,5 @@
-//! Layers of the table that have the records of all members.
+//! Attaches layers of the record table to the cluster, so that they hold the records of all
+//! members.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -12,57 +13,54 @@ use portolan_table::LayerId;
 use tokio::sync::Notify;
 use tokio::sync::mpsc;
 
-/// A layer of the table that has the records of all members: what its sources
-/// say goes to the others, and what the others say comes to it.
+/// A handle that connects a directive's table layers to the cluster: local records are sent to the
+/// other members, and their records are added to the layers.
 ///
-/// Dropping it ends both; rows of others are left in the layer as they are.
+/// Dropping the handle stops both directions. Rows of other members stay in the layers.
 #[derive(Debug)]
 pub struct LayerAttachment(Arc<AttachmentState>);
 
-/// A layer of the table, and what its sources say.
+/// A table layer together with the feed of its local records.
 #[derive(Clone, Debug)]
 pub struct LayerFeed {
-    /// The layer.
+    /// The ID of the layer in the record table.
     pub layer: LayerId,
-    /// What its sources say.
+    /// The current records of the layer's local sources.
     pub feed: SourceFeed,
 }
 
-/// An attached layer, as the cluster sees it.
+/// The state of an attachment that is shared with the cluster task.
 #[derive(Debug)]
 pub(crate) struct AttachmentState {
-    /// The layer of names that somebody wrote out.
+    /// The layer of explicitly configured names.
     pub(crate) written: LayerFeed,
-    /// The layer of names that the sources derived.
+    /// The layer of names that are derived from patterns.
     pub(crate) derived: LayerFeed,
-    /// The table, which is told what others say.
+    /// The channel that carries other members' records to the table.
     pub(crate) table: mpsc::Sender<ChangeBatch>,
-    /// What its sources want other DNS servers to be told.
+    /// The records that local sources want published to external DNS servers.
     pub(crate) desired: DesiredState,
-    /// How far the attachment has come.
     stage: Mutex<AttachmentStage>,
-    /// Tells the cluster that it has come further.
+    /// Notifies the cluster task when the stage advances.
     changed: Arc<Notify>,
 }
 
-/// How far an attachment has come.
+/// The lifecycle stage of a layer attachment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AttachmentStage {
-    /// It may yet be discarded: the cluster is told nothing.
+    /// The attachment may still be discarded, so its records are not announced.
     #[default]
     Preparing,
-    /// It is what this member says.
+    /// The attachment's records are announced as this member's.
     Published,
-    /// So it is, and its first sync is over.
+    /// The records are announced, and the first sync of all sources has finished.
     Complete,
-    /// It is over.
+    /// The attachment was dropped.
     Detached,
 }
 
-// === impl Attachment ===
-
 impl LayerAttachment {
-    /// Attaches a layer, and that of the names which its sources derived.
+    /// Creates an attachment for the layers of explicit and derived names.
     pub(crate) fn new(
         written: LayerFeed,
         derived: LayerFeed,
@@ -79,23 +77,23 @@ impl LayerAttachment {
         }))
     }
 
-    /// Makes its records what this member says, instead of those of the
-    /// attachment that was published before.
+    /// Announces this attachment's records as this member's, replacing those of the previously
+    /// published attachment.
     pub fn publish(&self) {
         self.0.advance(AttachmentStage::Published);
     }
 
-    /// Where its sources note what they want other DNS servers to be told.
+    /// Returns the store in which sources put the records that they want published to external DNS
+    /// servers.
     pub fn desired(&self) -> DesiredState {
         self.0.desired.clone()
     }
 
-    /// Says that the first sync of all sources is over.
+    /// Marks the first sync of all sources as finished.
     pub fn complete(&self) {
         self.0.advance(AttachmentStage::Complete);
     }
 
-    /// The layer.
     pub(crate) fn shared(&self) -> Arc<AttachmentState> {
         Arc::clone(&self.0)
     }
@@ -107,15 +105,12 @@ impl Drop for LayerAttachment {
     }
 }
 
-// === impl SharedLayer ===
-
 impl AttachmentState {
-    /// How far the attachment has come.
     pub(crate) fn stage(&self) -> AttachmentStage {
         *self.lock()
     }
 
-    /// Goes on to a stage; never back.
+    /// Advances to `stage` unless the current stage is later.
     fn advance(&self, stage: AttachmentStage) {
         let mut current = self.lock();
         *current = stage.max(*current);
@@ -123,7 +118,6 @@ impl AttachmentState {
         self.changed.notify_one();
     }
 
-    /// The stage, locked.
     fn lock(&self) -> MutexGuard<'_, AttachmentStage> {
         self.stage.lock().unwrap_or_else(PoisonError::into_inner)
     }

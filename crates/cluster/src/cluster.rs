@@ -1,4 +1,4 @@
-//! A member at work, as the rest of the server sees it.
+//! The handle through which the rest of the server uses its cluster member.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -31,50 +31,45 @@ use crate::start_error::ClusterStartError;
 use crate::task::ClusterTask;
 use crate::versions::ZoneVersionExchange;
 
-/// A member at work.
+/// A handle to the running cluster member.
 ///
-/// It has a thread and a runtime of its own: whatever happens on the network,
-/// or in the membership layer, no query waits for it.
+/// The member has its own thread and runtime, so no query ever waits for the network or the
+/// membership layer.
 #[derive(Debug)]
 pub struct ClusterHandle {
-    /// What the task shares with this handle.
     shared: Arc<ClusterShared>,
-    /// What may change while it is at work.
+    /// The settings that can change at run time.
     settings: watch::Sender<ClusterSettings>,
-    /// Whether it knows what there is to know after the start.
+    /// Whether the first join attempt and the initial sync are over.
     settled: watch::Receiver<bool>,
-    /// Makes it leave.
+    /// Makes the member leave the cluster when cancelled.
     stop: CancellationToken,
-    /// The task.
     task: Mutex<Option<JoinHandle<()>>>,
     /// Closed once the task has ended.
     ended: Mutex<std::sync::mpsc::Receiver<()>>,
-    /// Its runtime. Last, so that it ends after the rest.
+    /// Declared last, so that it is dropped after the other fields.
     _runtime: BackgroundRuntime,
 }
 
-/// A runtime that can be dropped within another: it ends without waiting.
+/// A tokio runtime that shuts down without blocking, so that it can be dropped inside another
+/// runtime.
 #[derive(Debug)]
 struct BackgroundRuntime(Option<Runtime>);
 
-/// How long a member that is dropped may hold up whoever drops it.
+/// The maximum time that dropping the handle blocks while the member leaves.
 const DROP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How often a machine without a network is looked at.
+/// The interval between start attempts while the machine has no network.
 const NETWORK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long leaving may take.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-// === impl Cluster ===
-
 impl ClusterHandle {
-    /// Starts a member: once this returns it can be joined, and is joining
-    /// others.
+    /// Starts a member. Once this returns, the member can be joined and is joining others.
     ///
     /// # Errors
     ///
-    /// If its port cannot be bound or its address cannot be found out.
+    /// Fails if the port cannot be bound or the address to advertise cannot be determined.
     pub async fn start(
         config: ClusterConfig,
         metrics: ClusterMetrics,
@@ -108,7 +103,7 @@ impl ClusterHandle {
         };
         let built = match runtime.run(build()).await? {
             Err(ClusterStartError::Advertise(error)) if error.is_transient => {
-                // There is nobody to wait for.
+                // Without a network there are no members to wait for.
                 settled_out.send_replace(true);
                 Err(error.into())
             }
@@ -140,9 +135,8 @@ impl ClusterHandle {
         })
     }
 
-    /// Attaches the layer of names that somebody wrote out, and that of names which
-    /// sources derived. Records of other members come to them at once, by `table`;
-    /// what their sources say is told to the others once they are published.
+    /// Attaches the layers of explicit and derived names. Records of other members are sent to
+    /// `table` immediately; local records are announced once the attachment is published.
     pub fn attach(
         &self,
         written: LayerFeed,
@@ -156,47 +150,47 @@ impl ClusterHandle {
         attachment
     }
 
-    /// Follows whether the first attempt to join is over and the records of
-    /// whoever was found have arrived.
+    /// Returns a receiver that turns `true` once the first join attempt is over and the records of
+    /// all members found have arrived.
     pub fn settled(&self) -> watch::Receiver<bool> {
         self.settled.clone()
     }
 
-    /// Waits until the member has ended, which it does not do by itself: without
-    /// [`leave`](Self::leave) it is a defect, and what it knew of others stays
-    /// as it was.
+    /// Waits until the member's task has ended. Without a call of [`leave`](Self::leave) that
+    /// indicates a bug, and the records of other members stay as they were.
     pub async fn ended(&self) {
         let mut settled = self.settled.clone();
-        // The task has the other end.
+        // The task holds the sender.
         while settled.changed().await.is_ok() {}
     }
 
-    /// Where versions of zones are told to other members.
+    /// Returns the handle for exchanging zone versions with other members.
     pub fn versions(&self) -> ZoneVersionExchange {
         self.shared.versions.clone()
     }
 
-    /// Where publishers take turns with those of other members.
+    /// Returns the channels through which publishers take part in leader election.
     pub fn election(&self) -> PublisherElection {
         self.shared.election.clone()
     }
 
-    /// Where this server votes on the targets of pools, and hears what the others say.
+    /// Returns the channels for sending this server's votes on the health of pool targets and for
+    /// receiving the cluster's tally.
     pub fn votes(&self) -> (watch::Sender<HealthBallot>, watch::Receiver<PeerVotes>) {
         (self.shared.ballot.clone(), self.shared.count.subscribe())
     }
 
-    /// Who there is, this member first.
+    /// Returns all known members, this one first.
     pub fn members(&self) -> Arc<Vec<MemberStatus>> {
         self.shared.members.load_full()
     }
 
-    /// Changes what may change.
+    /// Applies new run-time settings.
     pub fn reconfigure(&self, settings: ClusterSettings) {
         self.settings.send_replace(settings);
     }
 
-    /// Says good-bye and ends. What was attached stays as it is.
+    /// Announces the departure to the other members and stops. Attached layers keep their rows.
     pub async fn leave(&self) {
         self.stop.cancel();
         let task = self
@@ -211,18 +205,18 @@ impl ClusterHandle {
 }
 
 impl Drop for ClusterHandle {
-    /// Says good-bye all the same: others would serve its records on until
-    /// they find out.
+    /// Leaves the cluster gracefully; otherwise other members would serve our records until they
+    /// detect the failure.
     fn drop(&mut self) {
         self.stop.cancel();
         let ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
-        // Over, or out of time.
+        // Either the task has ended or the timeout has expired.
         let _ = ended.recv_timeout(DROP_TIMEOUT);
     }
 }
 
-/// Builds the task as soon as there is an address that others may reach it by: at
-/// first there was an `error`.
+/// Retries building the task until there is an address to advertise. `error` is the failure of the
+/// first attempt.
 async fn build_when_network_is_up<B>(
     config: &ClusterConfig,
     mut error: ClusterStartError,
@@ -242,10 +236,7 @@ where
     }
 }
 
-// === impl OwnRuntime ===
-
 impl BackgroundRuntime {
-    /// Starts it.
     fn new() -> Result<Self, ClusterStartError> {
         Builder::new_multi_thread()
             .worker_threads(1)
@@ -256,7 +247,6 @@ impl BackgroundRuntime {
             .map_err(ClusterStartError::Thread)
     }
 
-    /// Spawns a task on it.
     fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
@@ -264,7 +254,7 @@ impl BackgroundRuntime {
         self.0.as_ref().map(|runtime| runtime.spawn(task))
     }
 
-    /// Runs a task on it to its end.
+    /// Runs a task on this runtime to completion.
     async fn run<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
@@ -294,7 +284,7 @@ mod tests {
         let cluster = start("127.44.21.1:0").await;
         let early = tokio::time::timeout(Duration::from_millis(300), cluster.ended()).await;
         assert!(early.is_err(), "it ended by itself");
-        // What a panic comes to as well: the task is gone, and has told nobody.
+        // This is equivalent to a panic: the task disappears without notice.
         let task = cluster.task.lock().unwrap().take().unwrap();
         task.abort();
         assert!(task.await.unwrap_err().is_cancelled());
@@ -331,7 +321,7 @@ mod tests {
         assert_ne!(next_id(&other, &before).await, before);
     }
 
-    /// Waits until a member knows the one at 127.44.21.4 by another id than `before`.
+    /// Waits until `cluster` knows the member at 127.44.21.4 by an ID other than `before`.
     async fn next_id(cluster: &ClusterHandle, before: &str) -> String {
         let is_it = |it: &&MemberStatus| {
             it.address.as_deref() == Some("127.44.21.4:7946") && it.id != before
@@ -345,7 +335,7 @@ mod tests {
         panic!("{:?}", cluster.members());
     }
 
-    /// A member that has nobody to join.
+    /// Starts a member whose only seed does not exist.
     async fn start(bind: &str) -> ClusterHandle {
         let config = ClusterConfig {
             name: bind.replace(['.', ':'], "-"),

@@ -1,8 +1,9 @@
-//! Names that patterns give to services of two projects, here and at another member.
+//! Detects derived names that a local service shares with another project's service on another
+//! member.
 //!
-//! Both count, with an address each: clients reach one or the other, and somebody should
-//! know. The protocol has no place for a project. But Compose calls a container
-//! `PROJECT-SERVICE-1`, and people are told what it is called.
+//! Both are served, with different addresses, so clients reach one or the other, which deserves a
+//! warning. The protocol has no field for the project. But Compose names containers
+//! `PROJECT-SERVICE-1`, and the container's name is part of each source's description.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -18,10 +19,11 @@ use crate::features::is_standby;
 use crate::member::MemberId;
 use crate::problems;
 
-/// The services that have names which do not say their project.
+/// An index of the derived service names that do not include their project, used to report
+/// collisions between members.
 #[derive(Debug, Default)]
 pub(crate) struct NameCollisionDetector {
-    /// By name, who has it.
+    /// The sources that have each name.
     holders: BTreeMap<Name, BTreeMap<MemberSourceKey, ServiceClaim>>,
     /// The names of each source.
     names: BTreeMap<MemberSourceKey, Vec<Name>>,
@@ -30,34 +32,29 @@ pub(crate) struct NameCollisionDetector {
     reporter: ProblemReporter,
 }
 
-/// A source, by its number: one of another member, or of this one.
+/// The identity of a source: its member (`None` for this one) and its key.
 type MemberSourceKey = (Option<MemberId>, u64);
 
-/// A service that has a name.
+/// The project and record data of a Compose service that has a given name.
 #[derive(Debug)]
 struct ServiceClaim {
-    /// Its project.
     project: String,
-    /// Where the name points.
     data: Vec<Rdata>,
 }
 
-/// A name of two services.
+/// A name that a local service shares with another project's service on another member.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NameCollision {
-    /// The name.
     pub(crate) name: Name,
-    /// The projects, that of this member first.
+    /// The local project and the remote one.
     pub(crate) projects: [String; 2],
     /// The other member.
     pub(crate) member: MemberId,
 }
 
-// === impl Namesakes ===
-
 impl NameCollisionDetector {
-    /// A source of `member`, or of this one, has these records from now on; people are told
-    /// that it is `origin`. Raises or clears the problems of the affected names.
+    /// Updates the records of a source of `member` (`None` for this one), whose description is
+    /// `origin`. Raises or clears the problems of the affected names.
     pub(crate) fn note(
         &mut self,
         member: Option<&MemberId>,
@@ -145,10 +142,8 @@ impl NameCollisionDetector {
     }
 }
 
-// === impl Namesake ===
-
 impl NameCollision {
-    /// The pattern that would tell the services apart.
+    /// Returns a pattern that would give the services distinct names.
     pub(crate) fn suggested_pattern(&self) -> String {
         let above = self.name.parent().map(|above| above.to_string());
         let above = above.unwrap_or_default();
@@ -156,7 +151,8 @@ impl NameCollision {
     }
 }
 
-/// The project of a container, if the name is that of its service alone.
+/// Extracts the Compose project from a container's description, if `name` starts with its service
+/// and does not contain the project.
 fn project(origin: &str, name: &Name) -> Option<String> {
     let (container, _) = origin.strip_prefix("container ")?.split_once(" (")?;
     let container = container.to_ascii_lowercase().replace('.', "-");
@@ -199,7 +195,8 @@ mod tests {
     use super::*;
     use crate::features::DERIVED_KEY_BIT;
 
-    /// What a container says: its name, and an address of a name.
+    /// Gives a container one address record, or none if `last` is 0. Returns the details of the
+    /// active problems.
     fn note(
         collisions: &mut NameCollisionDetector,
         member: Option<&str>,
@@ -226,7 +223,8 @@ mod tests {
         let none: [String; 0] = [];
         let name = "db.lan";
         assert_eq!(note(&mut collisions, None, "shop-db-1", (name, 1)), none);
-        // The same service, one of another project with the same address, and others.
+        // None of these collide: the same project, the same address, or a different service or
+        // name.
         for (container, name, last) in [
             ("shop_db_2", name, 2),
             ("a-db-1", name, 1),

@@ -1,4 +1,4 @@
-//! What a cluster is told.
+//! The configuration of a cluster member.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,67 +10,67 @@ use portolan_proto::Name;
 
 /// Configuration of a member.
 ///
-/// What is not in [`Settings`] is fixed for the life of the member.
+/// What is not in [`ClusterSettings`] is fixed for the life of the member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Name of this member, for people; two members may have the same.
+    /// The human-readable name of this member. It need not be unique.
     pub name: String,
-    /// Address that membership binds, UDP and TCP.
+    /// The UDP and TCP address that the membership protocol binds.
     pub bind: SocketAddr,
-    /// Address that others reach us by, if it is known.
+    /// The configured address at which others reach this member, with an optional port.
     pub advertise: Option<(IpAddr, Option<u16>)>,
-    /// Where the names of this member point, as far as that was configured: a
-    /// candidate for the address that others reach us by.
+    /// The configured addresses that this member's names point to. They are candidates for the
+    /// advertised address.
     pub host_ips: Vec<IpAddr>,
     /// Label that keeps clusters apart. Not secret. At most 200 octets.
     pub label: String,
-    /// Networks that members may have their addresses in; none for any.
+    /// The networks that members' addresses must be in. Empty allows any.
     pub networks: Vec<IpNet>,
-    /// UDP port of discovery by broadcast, which takes place without seeds.
+    /// The UDP port for broadcast discovery, which is used if there are no seeds.
     pub discovery_port: u16,
-    /// What may change while the member is at work.
+    /// The settings that can change at run time.
     pub settings: ClusterSettings,
 }
 
-/// What may change while a member is at work.
+/// The cluster settings that can change without a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSettings {
-    /// Members to join; none for discovery by broadcast.
+    /// The members to join. Empty enables broadcast discovery.
     pub seeds: Vec<Seed>,
-    /// Keys; the first encrypts, each decrypts. None for plaintext. From none
-    /// to some, or back, takes a restart.
+    /// The encryption keys: the first encrypts, and any of them decrypts. Empty means plaintext.
+    /// Turning encryption on or off requires a restart.
     pub secrets: Vec<GossipSecret>,
-    /// What members may claim.
+    /// The limits on the records of members.
     pub rules: ReplicationRules,
 }
 
-/// A member to join.
+/// The host and port of a member to contact for joining the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seed {
-    /// Address or host name, of which every address is tried.
+    /// An IP address, or a host name whose addresses are all tried.
     pub host: String,
-    /// Port.
+    /// The member's gossip port.
     pub port: u16,
 }
 
-/// What members may claim, and for how long.
+/// Limits on which records other members may announce, and on how long records are kept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicationRules {
-    /// Zones that the names of other members must be in; none for any.
+    /// The zones that other members' names must be in. Empty allows any.
     pub allowed_zones: Vec<Name>,
-    /// How long the records of a member that failed are kept at least. Default 0.
+    /// The minimum time for which a failed member's records are kept. Default 0.
     pub dead_hold: Duration,
-    /// How long other members keep our records after we said good-bye: a
-    /// restart within that time leaves no gap. Default 400 ms.
+    /// The time for which other members keep our records after we leave, so that a quick restart
+    /// leaves no gap. Default 400 ms.
     pub leave_hold: Duration,
-    /// So many records may one member have. Default 65,536.
+    /// The limit on records per member. Default 65,536.
     pub max_records: usize,
-    /// So many octets may the records of one member take on the wire. Default
-    /// 8 MiB, which is also the most.
+    /// The limit on the wire size of one member's records, in octets. The default of 8 MiB is also
+    /// the maximum.
     pub max_octets: usize,
 }
 
-/// Where a key comes from. Not shown.
+/// A cluster encryption key or the passphrase that it is derived from. `Debug` hides the value.
 #[derive(Clone, PartialEq, Eq)]
 pub enum GossipSecret {
     /// A key of 16, 24 or 32 octets.
@@ -79,16 +79,13 @@ pub enum GossipSecret {
     Passphrase(String),
 }
 
-/// How long other members keep our records after we said good-bye.
+/// The default time for which other members keep our records after we leave.
 const DEFAULT_LEAVE_HOLD: Duration = Duration::from_millis(400);
 
-/// So many records may one member have.
 const DEFAULT_MAX_RECORDS: usize = 65_536;
 
-/// So many octets may the records of one member take.
+/// The limit on the wire size of one member's records.
 pub(crate) const MAX_OCTETS: usize = 8 << 20;
-
-// === impl Rules ===
 
 impl Default for ReplicationRules {
     fn default() -> Self {
@@ -101,8 +98,6 @@ impl Default for ReplicationRules {
         }
     }
 }
-
-// === impl Secret ===
 
 impl fmt::Debug for GossipSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,12 +1,12 @@
-//! Members that are found by broadcast.
+//! Discovers members by UDP broadcast.
 //!
-//! The datagram is Joyride's, with one field more: the number that a member
-//! draws at start. By it a member knows its own datagrams; Joyride goes by the
-//! name, so that two servers with one name never see each other. Whoever sends
-//! none is a Joyride server: it is reported, and cannot be joined.
+//! The datagram is Joyride's with one more field: a random number that each member draws at start,
+//! by which it recognizes its own datagrams. Joyride uses the name for that, so two of its servers
+//! with the same name never see each other. A sender without the number is a Joyride server, which
+//! is reported and cannot be joined.
 //!
-//! Discovery is help, not a condition: a port in use or a network without
-//! broadcast is a warning, and tried again.
+//! Discovery is best effort: a port in use or a network without broadcast causes a warning and a
+//! retry.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -43,66 +43,63 @@ mod seen_peers;
 #[cfg(test)]
 mod tests;
 
-/// Somebody who was heard.
+/// A peer that was discovered by broadcast.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DiscoveredPeer {
-    /// A member, told of every second at most.
+    /// A cluster member, reported at most once per second.
     Member {
-        /// The member.
         id: MemberId,
-        /// Where it was heard from, and its port.
+        /// The datagram's source address, with the member's gossip port.
         address: SocketAddr,
     },
-    /// A Joyride server, told of once.
+    /// A Joyride server, reported once.
     Joyride {
-        /// Its name.
         name: String,
-        /// Where it was heard from, and its port.
+        /// The datagram's source address, with the server's gossip port.
         address: SocketAddr,
     },
 }
 
-/// Where to listen, and whom to tell.
+/// The listen address, broadcast targets and datagram for discovery.
 #[derive(Clone, Debug)]
 struct DiscoveryOptions {
-    /// Address that is listened on.
     listen: SocketAddrV4,
-    /// Where to broadcast to.
     targets: BroadcastTargets,
-    /// What is broadcast.
     packet: DiscoveryPacket,
 }
 
-/// Where a broadcast goes.
+/// The destinations of discovery broadcasts.
 #[derive(Clone, Debug)]
 enum BroadcastTargets {
-    /// To all hosts of every LAN, and to where the default route leads.
+    /// The broadcast address of every LAN, plus `255.255.255.255`.
     Networks,
-    /// To these, for tests.
+    /// A fixed list, for tests.
     #[cfg(test)]
     Fixed(Vec<Ipv4Addr>),
 }
 
-/// When datagrams are sent after the start; then every [`PERIOD`].
+/// The times after the start at which the first datagrams are sent. Later ones follow every
+/// [`BROADCAST_INTERVAL`].
 const INITIAL_BURST: [Duration; 3] = [
     Duration::ZERO,
     Duration::from_millis(250),
     Duration::from_millis(750),
 ];
 
-/// How often a datagram is sent. Joyride's.
+/// The interval between broadcasts, the same as Joyride's.
 const BROADCAST_INTERVAL: Duration = Duration::from_secs(5);
 
-/// When what did not work is tried again.
+/// The delay before a failed socket is opened again.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// So many that were heard wait to be looked at.
+/// The capacity of the channel of discovered peers.
 const MAX_WAITING: usize = 64;
 
-/// So many LANs are broadcast to.
+/// Maximum number of LANs to broadcast to.
 const MAX_LANS: usize = 32;
 
-/// Listens and broadcasts until told to stop.
+/// Starts discovery on `port`, and returns the channel of discovered peers. Runs until `stop` is
+/// cancelled.
 pub(crate) fn listen(
     me: &MemberId,
     advertise: SocketAddr,
@@ -118,7 +115,7 @@ pub(crate) fn listen(
     start(options, tasks, stop)
 }
 
-/// Listens and broadcasts as planned.
+/// Spawns the discovery task with explicit options.
 fn start(
     options: DiscoveryOptions,
     tasks: &TaskTracker,
@@ -129,7 +126,7 @@ fn start(
     receiver
 }
 
-/// Listens and broadcasts, or tries to.
+/// Runs discovery, reopening the socket after errors.
 async fn run(options: DiscoveryOptions, discovered: mpsc::Sender<DiscoveredPeer>) {
     let (reporter, port) = (ProblemReporter::new(), options.listen.port());
     loop {
@@ -151,7 +148,7 @@ async fn run(options: DiscoveryOptions, discovered: mpsc::Sender<DiscoveredPeer>
     }
 }
 
-/// Listens and broadcasts as long as the socket works.
+/// Listens and broadcasts until the socket fails, and returns that error.
 async fn serve(
     options: &DiscoveryOptions,
     socket: &UdpSocket,
@@ -165,7 +162,7 @@ async fn serve(
         .map(|after| began + after)
         .peekable();
     let mut due = times.next().unwrap_or(began);
-    // One more than a datagram may have, to know one that is longer.
+    // One octet more than the limit, so that oversized datagrams are detected.
     let mut buffer = [0; packet::MAX_PACKET_SIZE + 1];
     loop {
         tokio::select! {
@@ -177,7 +174,7 @@ async fn serve(
                     };
                     if answer {
                         let to = SocketAddr::new(from.ip(), options.listen.port());
-                        // A broadcast follows within seconds.
+                        // Errors are ignored, because a broadcast follows within seconds.
                         drop(socket.send_to(&options.packet.encode(), to).await);
                     }
                 }
@@ -206,7 +203,7 @@ async fn broadcast(
             failures.push((address, error));
         }
     }
-    // There need not be a default route where a LAN is.
+    // A host on a LAN need not have a default route.
     if failures.len() < to.len() {
         failures.retain(|(address, _)| address.ip() != Ipv4Addr::BROADCAST);
     }
@@ -224,15 +221,12 @@ async fn broadcast(
     });
 }
 
-// === impl Targets ===
-
 impl BroadcastTargets {
-    /// The addresses to send to now.
+    /// Returns the current broadcast destinations.
     fn addresses(&self, port: u16) -> Vec<SocketAddr> {
         let targets = match self {
             Self::Networks => {
-                // Where the system does not tell of LANs, the default route is all
-                // that is left.
+                // If the interfaces cannot be read, only the default route is used.
                 let lans = lans(&interfaces().unwrap_or_default());
                 let mut targets = vec![Ipv4Addr::BROADCAST];
                 targets.extend(lans.into_iter().take(MAX_LANS));
@@ -246,7 +240,7 @@ impl BroadcastTargets {
     }
 }
 
-/// The broadcast addresses of the LANs that this machine is in.
+/// Returns the broadcast addresses of this machine's LANs.
 fn lans(interfaces: &[LocalInterface]) -> BTreeSet<Ipv4Addr> {
     interfaces
         .iter()
@@ -254,7 +248,7 @@ fn lans(interfaces: &[LocalInterface]) -> BTreeSet<Ipv4Addr> {
         .collect()
 }
 
-/// A socket that other servers of this host can have too.
+/// Opens a broadcast socket that other servers on this host can bind as well.
 fn open(address: SocketAddrV4) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_reuse_address(true)?;

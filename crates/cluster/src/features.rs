@@ -1,9 +1,8 @@
-//! What members understand beyond the first release of the protocol.
+//! The optional protocol features that were added after the first release.
 //!
-//! Members of different age share their records: what one of them does not
-//! know is left out of what it is sent. It says what it knows in its metadata,
-//! an octet for each feature, in any order; others pass over octets that they
-//! do not know, and a member of the first release has none.
+//! Members of different versions can share records, because whatever a member does not support is
+//! omitted from what it is sent. Each member lists its features in its metadata, one octet each, in
+//! any order. Unknown octets are ignored, and a member of the first release lists none.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,50 +11,51 @@ use portolan_table::RecordRow;
 
 use crate::wire::SourceRecords;
 
-/// What a member understands.
+/// The set of optional protocol features that a member supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProtocolFeatures {
-    /// Records on standby. Others refuse them, and would answer wrongly if they
-    /// took them for ordinary ones.
+    /// Records on standby. Members without this feature reject them, and would answer wrongly if
+    /// they treated them as ordinary records.
     pub(crate) standby: bool,
-    /// Records of names that sources derived. Others would let them take names from
-    /// what somebody wrote out.
+    /// Records of derived names. Members without this feature would let them override explicit
+    /// names.
     pub(crate) derived: bool,
-    /// Messages about versions of zones.
+    /// Messages about zone versions.
     pub(crate) zones: bool,
-    /// Messages about what is to be published.
+    /// Messages about the desired records for `publish`.
     pub(crate) desired_sets: bool,
-    /// Votes, and records that are down. Others get such records as ordinary ones.
+    /// Health votes, and records that are marked as down. Members without this feature get such
+    /// records as ordinary ones.
     pub(crate) checks: bool,
-    /// Statements with provider-specific properties. Others get them without those.
+    /// Desired sets with provider-specific properties. Members without this feature get the sets
+    /// without the properties.
     pub(crate) properties: bool,
 }
 
-/// Stands for [`Features::standby`].
+/// The metadata octet for [`ProtocolFeatures::standby`].
 const STANDBY: u8 = 1;
 
-/// Stands for [`Features::derived`] in metadata.
+/// The metadata octet for [`ProtocolFeatures::derived`].
 const DERIVED_NAMES: u8 = 2;
 
-/// Stands for [`Features::zones`] in metadata.
+/// The metadata octet for [`ProtocolFeatures::zones`].
 const ZONES: u8 = 3;
 
-/// Stands for [`Features::wishes`] in metadata.
+/// The metadata octet for [`ProtocolFeatures::desired_sets`].
 const DESIRED_SETS: u8 = 4;
 
-/// Stands for [`Features::checks`] in metadata.
+/// The metadata octet for [`ProtocolFeatures::checks`].
 const CHECKS: u8 = 5;
 
-/// Stands for [`Features::properties`] in metadata.
+/// The metadata octet for [`ProtocolFeatures::properties`].
 const PROPERTIES: u8 = 6;
 
-/// Marks a source of derived names in its number: members count their sources from one.
+/// The bit in a source key that marks a source of derived names. Members number their sources from
+/// one, so it is otherwise unused.
 pub(crate) const DERIVED_KEY_BIT: u64 = 1 << 40;
 
-// === impl Features ===
-
 impl ProtocolFeatures {
-    /// What this member understands.
+    /// The features that this version supports.
     pub(crate) const OURS: Self = Self {
         standby: true,
         derived: true,
@@ -65,7 +65,7 @@ impl ProtocolFeatures {
         properties: true,
     };
 
-    /// What a member says in its metadata.
+    /// Parses the features from a member's metadata.
     pub(crate) fn read(metadata: &[u8]) -> Self {
         Self {
             standby: metadata.contains(&STANDBY),
@@ -77,7 +77,7 @@ impl ProtocolFeatures {
         }
     }
 
-    /// The metadata that say so.
+    /// Encodes the features as member metadata.
     pub(crate) fn write(self) -> Vec<u8> {
         let all = [
             (self.standby, STANDBY),
@@ -91,7 +91,7 @@ impl ProtocolFeatures {
         understood.map(|(_, octet)| octet).collect()
     }
 
-    /// Whether a member understands all that another one does.
+    /// Returns whether `self` contains all features of `other`.
     pub(crate) fn contains(self, other: Self) -> bool {
         (self.standby || !other.standby)
             && (self.derived || !other.derived)
@@ -101,7 +101,7 @@ impl ProtocolFeatures {
             && (self.properties || !other.properties)
     }
 
-    /// What both members understand.
+    /// Returns the features that both sets contain.
     pub(crate) fn intersection(self, other: Self) -> Self {
         Self {
             standby: self.standby && other.standby,
@@ -113,7 +113,7 @@ impl ProtocolFeatures {
         }
     }
 
-    /// What it takes to understand a source as well.
+    /// Adds the features that are needed to understand `source`.
     pub(crate) fn with_needs_of(self, key: u64, source: &SourceRecords) -> Self {
         Self {
             standby: self.standby || source.rows.iter().any(is_standby),
@@ -123,13 +123,13 @@ impl ProtocolFeatures {
         }
     }
 
-    /// Whether a member can be told of a source as it is.
+    /// Returns whether a member with these features can receive `source` unchanged.
     fn supports(self, key: u64, source: &SourceRecords) -> bool {
         self.contains(Self::default().with_needs_of(key, source))
     }
 
-    /// A set as a member can be told of it: without the records that it does
-    /// not understand, and without the sources that have no others.
+    /// Adapts a record set for a member with these features: drops unsupported records, and sources
+    /// that are left empty.
     pub(crate) fn downgrade(
         self,
         sources: &BTreeMap<u64, SourceRecords>,
@@ -156,12 +156,12 @@ impl ProtocolFeatures {
     }
 }
 
-/// Whether a record is on standby: its TTL has a bit more than others (RFC 2181 §8).
+/// Returns whether a row is on standby, which is encoded in the top bit of its TTL (RFC 2181 §8).
 pub(crate) fn is_standby(row: &RecordRow) -> bool {
     row.ttl > i32::MAX.cast_unsigned()
 }
 
-/// Whether a source has derived names, by its number.
+/// Returns whether a source key marks a source of derived names.
 pub(crate) fn is_derived(key: u64) -> bool {
     key & DERIVED_KEY_BIT != 0
 }

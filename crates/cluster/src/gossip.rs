@@ -1,16 +1,16 @@
-//! SWIM membership and gossip, with crate memberlist below.
+//! SWIM membership and gossip, built on the memberlist crate.
 //!
-//! This is the only module that knows memberlist; none of its types leaves it,
-//! and it is instantiated once, here. What memberlist does not do by itself:
+//! This is the only module that uses memberlist: none of its types leave the module, and it is
+//! instantiated once, here. The submodules add what memberlist lacks:
 //!
-//! - [`transport`] owns the sockets: who may connect, how many at once, how
-//!   long; [`guard`] reads from connections so that neither an endless length
-//!   nor a length of four gigabytes reaches memberlist (both kill it).
-//! - [`delegate`] hears what memberlist has to tell. It never waits: memberlist
-//!   cancels a waiting delegate half-way, and the event is lost.
-//! - [`queue`] holds what is to be gossiped.
+//! - [`transport`] owns the sockets and limits who may connect, how many at once and for how long.
+//!   [`guard`] reads from connections so that neither an endless length prefix nor a length of four
+//!   gigabytes reaches memberlist (both crash it).
+//! - [`delegate`] receives memberlist's callbacks. It never waits, because memberlist cancels a
+//!   waiting delegate midway and the event is lost.
+//! - [`queue`] holds the messages to gossip.
 //!
-//! Messages have no sender; whoever needs one writes it into the message.
+//! Messages carry no sender; a message that needs one must include it.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -46,80 +46,78 @@ mod transport;
 #[cfg(test)]
 mod tests;
 
-/// A member of a cluster, for as long as it is one. Clones are the same.
+/// A handle to this member's SWIM membership and gossip. Clones share the same instance.
 #[derive(Clone)]
 pub(crate) struct GossipNode {
-    /// What memberlist has of us.
     list: Memberlist<GossipTransport, GossipDelegate>,
-    /// What is to be gossiped.
+    /// The messages waiting to be gossiped.
     queue: Arc<BroadcastQueue>,
-    /// Who may talk to us, and what was refused.
+    /// The admission control for connections and datagrams.
     gate: Arc<AdmissionGate>,
-    /// What was heard and not understood or not taken.
+    /// The counters of dropped events and rejected members.
     counts: Arc<delegate::DelegateCounters>,
-    /// Joins that go on after nobody waits for them.
+    /// Tracks joins that continue after their caller has timed out.
     tracker: TaskTracker,
 }
 
-/// What a member is told at start.
+/// The start-up configuration of the gossip layer.
 #[derive(Clone)]
 pub(crate) struct GossipConfig {
-    /// This member.
     pub(crate) id: MemberId,
     /// Address to bind, UDP and TCP.
     pub(crate) bind: SocketAddr,
-    /// Address that others reach us by; port 0 for the one that was bound.
+    /// The address at which others reach us. Port 0 means the bound port.
     pub(crate) advertise: SocketAddr,
     /// Label of the cluster, without the version of our protocol.
     pub(crate) label: String,
-    /// Networks that members may have their addresses in; none for any.
+    /// The networks that members' addresses must be in. Empty allows any.
     pub(crate) networks: Vec<IpNet>,
-    /// Keys of 16, 24 or 32 octets; the first encrypts. None for plaintext.
+    /// Keys of 16, 24 or 32 octets, of which the first encrypts. Empty means plaintext.
     pub(crate) keys: Vec<Vec<u8>>,
 }
 
-/// What was heard.
+/// A membership change or message that the gossip layer has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum GossipEvent {
-    /// A member is there. Tells of this member too, at start.
+    /// A member has joined. Also sent for this member at start.
     Joined(MemberId, SocketAddr, ProtocolFeatures),
-    /// A member is gone, however.
+    /// A member has left or failed.
     Left(MemberId),
-    /// Somebody's message, by gossip, datagram or connection.
+    /// A message that arrived by gossip, datagram or connection.
     Message(Bytes),
-    /// Somebody's state, from an exchange of whole states.
+    /// A peer's state from a full state exchange (push/pull).
     Exchange(Bytes),
 }
 
-/// What was not taken, counted since start.
+/// Counters of everything that the gossip layer has dropped or rejected since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DropCounts {
-    /// Events that nobody took in time.
+    /// Events dropped because the queue was full.
     pub(crate) dropped: u64,
-    /// Members whose id or address may not be, or that are too many.
+    /// Members rejected for an invalid ID or address, or because there are too many.
     pub(crate) members: u64,
-    /// Connections from outside the networks, or too many at once.
+    /// Connections rejected as outside the allowed networks or over the limit.
     pub(crate) connections: u64,
-    /// Datagrams from outside the networks, or that are none of ours.
+    /// Datagrams rejected as outside the allowed networks, or dropped for lack of room.
     pub(crate) datagrams: u64,
-    /// Messages announced to be longer than any may be.
+    /// Messages whose announced length exceeded the limit.
     pub(crate) oversized: u64,
     /// Connections and datagrams of another cluster, or with another secret.
     pub(crate) foreign: u64,
-    /// Messages for gossip that had to make room for newer ones.
+    /// Queued gossip messages that were evicted by newer ones.
     pub(crate) pruned: u64,
 }
 
-/// Why a member did not start.
+/// An error from starting the gossip layer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum GossipStartError {
     /// A key has the wrong length.
     #[error("a cluster key is {0} bytes long, but must be 16, 24 or 32 bytes long")]
     Key(usize),
-    /// The label cannot be one.
+    /// The cluster label is invalid.
     #[error("cluster label: {0}")]
     Label(String),
-    /// A socket could not be bound, or the like.
+    /// A socket could not be bound or set up.
     #[error("cluster cannot listen on {0}: {1}")]
     Listen(SocketAddr, String),
     /// Keys are configured, yet nothing would be encrypted.
@@ -127,14 +125,13 @@ pub(crate) enum GossipStartError {
     Plaintext,
 }
 
-/// Why a member was not joined, for people.
+/// An error from joining a member.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum JoinError {
-    /// It is of another cluster, or has another secret: somebody has to look
-    /// into that.
+    /// The peer belongs to another cluster or uses another secret, which an operator must fix.
     #[error("{1}")]
     Foreign(PeerMismatch, String),
-    /// It did not answer as a member does.
+    /// The peer did not respond like a member.
     #[error("{0}")]
     Unreachable(String),
 }
@@ -152,29 +149,26 @@ pub(crate) enum PeerMismatch {
     Network,
 }
 
-/// Why a message was not sent, for people.
+/// An error from sending a message to a member.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct SendError(pub(crate) String);
 
-/// Why keys were not changed.
+/// An error from changing the encryption keys at run time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum KeyChangeError {
     /// A key has the wrong length.
     #[error("a cluster key is {0} bytes long, but must be 16, 24 or 32 bytes long")]
     Length(usize),
-    /// Plaintext to encryption or back.
+    /// The change would turn encryption on or off.
     #[error("turning encryption on or off requires a restart")]
     Restart,
 }
 
-/// So long may a member take to let us join.
 pub(crate) const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-// === impl Event ===
-
 impl GossipEvent {
-    /// How many octets of others it holds.
+    /// Returns the size of the event's payload in octets.
     fn octets(&self) -> usize {
         match self {
             Self::Message(octets) | Self::Exchange(octets) => octets.len(),
@@ -183,8 +177,6 @@ impl GossipEvent {
     }
 }
 
-// === impl Mismatch ===
-
 impl PeerMismatch {
     /// Returns whether the peer has our label, and differs only in its secret.
     pub(crate) fn concerns_secret(self) -> bool {
@@ -192,12 +184,10 @@ impl PeerMismatch {
     }
 }
 
-// === impl Gossip ===
-
 impl GossipNode {
-    /// Binds, and is a cluster of one. Events that `events` has no room for are
-    /// dropped and counted; `exchange` is what others get from us in an
-    /// exchange of whole states.
+    /// Binds the sockets and starts as a cluster of one. Events that do not fit into `events` are
+    /// dropped and counted. `exchange` holds the state that peers get from us in a full state
+    /// exchange.
     pub(crate) async fn start(
         config: GossipConfig,
         events: mpsc::Sender<GossipEvent>,
@@ -251,20 +241,18 @@ impl GossipNode {
         Ok(gossip)
     }
 
-    /// The address that others reach us by.
     #[cfg(test)]
     pub(crate) fn address(&self) -> SocketAddr {
         *self.list.advertise_address()
     }
 
-    /// Gossips a message, of as many octets as a datagram has room for. Alone
-    /// in the cluster there is nobody to tell.
+    /// Gossips a message, which must fit into a datagram. Has no effect without other members.
     pub(crate) fn broadcast(&self, message: Bytes) {
         self.queue.push(message);
     }
 
-    /// Sends a message to one member, over a connection or as one datagram.
-    /// A connection ends after ten seconds at the latest.
+    /// Sends a message to one member, over a connection if `reliable` is set and otherwise as one
+    /// datagram. A connection times out after ten seconds.
     pub(crate) async fn send(
         &self,
         to: SocketAddr,
@@ -279,10 +267,10 @@ impl GossipNode {
         sent.map_err(|error| SendError(error.to_string()))
     }
 
-    /// Joins the cluster that a member is in: both learn each other's members.
-    /// Ends after [`JOIN_TIMEOUT`].
+    /// Joins the cluster of the member at `to`, so that both learn each other's members. Times out
+    /// after [`JOIN_TIMEOUT`].
     pub(crate) async fn join(&self, to: SocketAddr) -> Result<(), JoinError> {
-        // Nothing that memberlist does is cancelled half-way.
+        // Spawn the join, so that a timeout does not cancel memberlist midway.
         let list = self.list.clone();
         let joining = self.tracker.spawn(async move {
             let join = list.join(MaybeResolvedAddress::resolved(to));
@@ -296,7 +284,7 @@ impl GossipNode {
         }
     }
 
-    /// The members that are there, this one among them.
+    /// Returns the live members, including this one.
     pub(crate) async fn online(&self) -> Vec<(MemberId, SocketAddr, ProtocolFeatures)> {
         let members = self.list.online_members().await;
         let entry = |member: &delegate::MemberlistNode| {
@@ -306,8 +294,8 @@ impl GossipNode {
         members.iter().filter_map(entry).collect()
     }
 
-    /// Makes `keys` the keys, at once and without a gap: the first encrypts,
-    /// each decrypts.
+    /// Replaces the keys without interrupting traffic. The first encrypts, and any of them
+    /// decrypts.
     pub(crate) fn set_keys(&self, keys: &[Vec<u8>]) -> Result<(), KeyChangeError> {
         let keys = keys
             .iter()
@@ -325,12 +313,12 @@ impl GossipNode {
         }
     }
 
-    /// An event was taken from the queue: there is room for others.
+    /// Releases the queue space of an event that has been received.
     pub(crate) fn release(&self, event: &GossipEvent) {
         self.counts.release(event.octets());
     }
 
-    /// What was not taken.
+    /// Returns the counters of dropped and rejected traffic.
     pub(crate) fn drop_counts(&self) -> DropCounts {
         let mut refusals = self.gate.drop_counts();
         self.counts.add_to(&mut refusals);
@@ -353,10 +341,11 @@ impl GossipNode {
         self.gate.allows(ip)
     }
 
-    /// Tells the others that we leave, and waits until one of them was told.
+    /// Announces that we are leaving, and waits until at least one member has been sent that.
     /// Nothing can be sent afterwards.
     pub(crate) async fn leave(&self, within: Duration) {
-        // Alone, the index that `panics` tells of stays wrong; and there is nobody to tell.
+        // With no other member there is no one to notify, and the index bug described in `panics`
+        // would not correct itself.
         if self.list.num_members().await < 2 {
             return;
         }
@@ -374,8 +363,7 @@ impl GossipNode {
         }
     }
 
-    /// Ends all; the port is free afterwards. For others we are dead, unless we
-    /// left before.
+    /// Stops gossip and frees the port. Other members consider us failed unless we left first.
     pub(crate) async fn shutdown(&self) {
         if let Err(error) = Box::pin(self.list.shutdown()).await {
             tracing::debug!(%error, "shutdown");
@@ -390,7 +378,7 @@ impl fmt::Debug for GossipNode {
     }
 }
 
-/// A key, or how long it is.
+/// Converts `octets` into a key. The error is the invalid length.
 fn secret_key(octets: &[u8]) -> Result<SecretKey, usize> {
     SecretKey::try_from(octets).map_err(|_| octets.len())
 }

@@ -10,22 +10,20 @@ use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::SockaddrLike as _;
 use nix::sys::socket::SockaddrStorage;
 
-/// An address of this machine.
+/// One address of a network interface of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LocalInterface {
-    /// What it is called.
     pub(crate) name: String,
-    /// Its address.
     pub(crate) address: IpAddr,
-    /// The network that is reached without a router.
+    /// The directly connected network.
     pub(crate) network: IpNet,
-    /// Whether it leads to one other host only, as those of a VPN do.
+    /// Whether the interface is point-to-point, as VPN interfaces are.
     pub(crate) is_tunnel: bool,
-    /// Whether it is up, and can send to all hosts of its network at once.
+    /// Whether the interface is up and supports broadcast.
     pub(crate) can_broadcast: bool,
 }
 
-/// The addresses of this machine.
+/// Lists the interface addresses of this machine.
 pub(crate) fn interfaces() -> io::Result<Vec<LocalInterface>> {
     let interfaces = getifaddrs()?.filter_map(|interface| {
         let address = ip(&interface.address?)?;
@@ -43,30 +41,28 @@ pub(crate) fn interfaces() -> io::Result<Vec<LocalInterface>> {
     Ok(interfaces.collect())
 }
 
-/// Whether an interface is a network of containers on this machine.
+/// Returns whether an interface name belongs to a container network.
 pub(crate) fn is_bridge(name: &str) -> bool {
     name == "docker0" || name.starts_with("br-") || name.starts_with("veth")
 }
 
-// === impl Interface ===
-
 impl LocalInterface {
-    /// The address that all hosts of its network listen to, if that is a LAN:
-    /// neither a tunnel nor a network of containers.
+    /// Returns the broadcast address if the interface is on a LAN, rather than a tunnel or
+    /// container network.
     ///
-    /// It follows from the network (RFC 919 §7). The system's word is of no use:
-    /// where nobody has set one, getifaddrs(3) gives the machine's own address.
+    /// The address is computed from the network (RFC 919 §7), because getifaddrs(3) returns the
+    /// machine's own address if none was configured.
     pub(crate) fn broadcast(&self) -> Option<Ipv4Addr> {
         let IpNet::V4(network) = self.network else {
             return None;
         };
         let is_lan = self.can_broadcast && !self.is_tunnel && !is_bridge(&self.name);
-        // RFC 3021 §2.1: two hosts need no such address.
+        // Point-to-point /31 networks have no broadcast address (RFC 3021 §2.1).
         (is_lan && network.prefix_len() < 31).then(|| network.broadcast())
     }
 }
 
-/// The IP address in an address of any kind.
+/// Extracts the IP address from a socket address of any family.
 fn ip(address: &SockaddrStorage) -> Option<IpAddr> {
     // A netmask of IPv6 may come without a family.
     address.family()?;
@@ -110,7 +106,6 @@ mod tests {
         assert_eq!([down.broadcast(), tunnel.broadcast()], [None, None]);
     }
 
-    /// An interface that is up.
     fn interface(name: &str, network: &str) -> LocalInterface {
         let network: IpNet = network.parse().unwrap();
         LocalInterface {

@@ -1,21 +1,20 @@
-//! Why members could not be joined, as it was said last.
+//! Tracks the latest join error for each address, so that each error is logged once.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::gossip::JoinError;
 
-/// What was said of addresses that could not be joined: each reason once.
+/// The latest error for each address that could not be joined.
 #[derive(Debug, Default)]
 pub(crate) struct JoinErrors(BTreeMap<SocketAddr, JoinError>);
 
-/// So many addresses are spoken of.
+/// Maximum number of addresses whose errors are tracked.
 const MAX_JOIN_ERRORS: usize = 64;
 
-// === impl Unjoined ===
-
 impl JoinErrors {
-    /// An address was tried; whether there is something new to say.
+    /// Records the result of a join attempt. Returns `true` if the error is new and should be
+    /// logged.
     pub(crate) fn record(&mut self, address: SocketAddr, failure: Option<&JoinError>) -> bool {
         let Some(error) = failure else {
             self.0.remove(&address);
@@ -40,8 +39,7 @@ impl JoinErrors {
         self.0.iter()
     }
 
-    /// Forgets addresses that nobody tries any more, so that there is room for
-    /// others.
+    /// Drops the addresses that are no longer tried, to make room for others.
     pub(crate) fn retain(&mut self, is_tried: impl Fn(&SocketAddr) -> bool) {
         self.0.retain(|address, _| is_tried(address));
     }

@@ -1,7 +1,7 @@
-//! Whom to join now.
+//! Decides which addresses to try to join.
 //!
-//! Whatever should be here and is not is tried for ever: a cluster that was
-//! cut in two is one again as soon as one try gets through.
+//! Missing seeds and members are retried continually, so a partitioned cluster heals as soon as one
+//! attempt succeeds.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,76 +17,71 @@ use rand::seq::SliceRandom as _;
 
 use crate::member::MemberId;
 
-/// Knows whom there is to join. Pure: time and who is there are told.
+/// A pure state machine that schedules join attempts. The caller supplies the time and the live
+/// members.
 #[derive(Debug)]
 pub(crate) struct JoinScheduler {
-    /// Our own address.
     own: SocketAddr,
-    /// Order is left to chance.
+    /// Shuffles the order of attempts and jitters the delay.
     rng: StdRng,
-    /// Addresses of seeds.
     seeds: Vec<SocketAddr>,
-    /// Those of them that a member was ever found at.
+    /// The seed addresses at which a member was ever found.
     met: BTreeSet<SocketAddr>,
-    /// Members that were there, by address.
+    /// Previously seen members, by address.
     remembered: BTreeMap<SocketAddr, KnownMember>,
-    /// Members that said good-bye, and may still be listed for a moment.
+    /// Members that have left, but may still be listed for a moment.
     left: VecDeque<MemberId>,
-    /// Members that were heard by discovery, by address, and when.
+    /// Members found by discovery and the time of their last broadcast, by address.
     discovered: BTreeMap<SocketAddr, (MemberId, Instant)>,
-    /// When addresses were tried last.
+    /// The time of the last attempt per address.
     tried: BTreeMap<SocketAddr, Instant>,
-    /// Addresses that led to a member, and when.
+    /// The time of the last successful attempt per address.
     succeeded: BTreeMap<SocketAddr, Instant>,
-    /// Who was there when it was last looked.
+    /// The members that were online in the last round.
     present: BTreeSet<MemberId>,
-    /// When somebody was there no more.
+    /// The time at which a member last disappeared.
     lost: Option<Instant>,
 }
 
-/// A member that was there.
+/// A previously seen member that is retried when it goes missing.
 #[derive(Debug)]
 struct KnownMember {
-    /// The member.
     id: MemberId,
-    /// When it was there last.
+    /// The time at which the member was last online.
     seen: Instant,
 }
 
-/// So many addresses are tried in a round.
+/// Maximum number of addresses tried per round.
 const MAX_TRIES: usize = 16;
 
-/// A round is so long, give or take a quarter.
+/// The interval between rounds, jittered by ±25 %.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 
-/// No address is tried again sooner.
+/// The minimum interval between two attempts on one address.
 const MIN_RETRY_INTERVAL: Duration = Duration::from_millis(1_400);
 
-/// An address that was heard is not tried again sooner.
+/// The minimum interval between two attempts on a discovered address.
 const DISCOVERED_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What was heard is true for so long.
+/// The time for which a discovery broadcast stays valid.
 const DISCOVERY_TTL: Duration = Duration::from_secs(15);
 
-/// A member that is gone for longer is tried less often.
+/// A member that has been missing for longer than this is retried less often.
 const FAST_RETRY_WINDOW: Duration = Duration::from_secs(3_600);
 
-/// And that is how often.
+/// The retry interval for long-missing members and for seeds that are aliases of a member.
 const SLOW_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Then it is forgotten.
+/// The time after which a missing member is forgotten.
 const FORGET_AFTER: Duration = Duration::from_secs(24 * 3_600);
 
-/// So many members are remembered, and so many that were heard.
+/// Maximum number of previously seen members, and likewise of discovered ones.
 const MAX_REMEMBERED: usize = 512;
 
-/// So many that said good-bye are known.
+/// Maximum number of departed members that are remembered.
 const MAX_LEFT: usize = 256;
 
-// === impl Joiner ===
-
 impl JoinScheduler {
-    /// Nobody is known yet.
     pub(crate) fn new(own: SocketAddr, seed: u64) -> Self {
         Self {
             own,
@@ -103,19 +98,18 @@ impl JoinScheduler {
         }
     }
 
-    /// Others reach this member elsewhere from now on.
+    /// Updates our own advertised address.
     pub(crate) fn set_own(&mut self, own: SocketAddr) {
         self.remembered.remove(&self.own);
         self.own = own;
     }
 
-    /// The addresses of the seeds are these.
     pub(crate) fn set_seeds(&mut self, addresses: Vec<SocketAddr>) {
         self.seeds = addresses;
     }
 
-    /// Whether a member was found at each address of the seeds, at some time that this was asked.
-    /// There have to be addresses for `count` seeds.
+    /// Returns whether all `count` seeds have addresses and a member was found at each. A find is
+    /// remembered from one call to the next.
     pub(crate) fn has_met_seeds(&mut self, count: usize) -> bool {
         let is_met = |it: &&SocketAddr| {
             **it == self.own
@@ -127,7 +121,7 @@ impl JoinScheduler {
         self.seeds.len() >= count && self.seeds.iter().all(|seed| self.met.contains(seed))
     }
 
-    /// A member is there.
+    /// Records that a member is online.
     pub(crate) fn joined(&mut self, id: &MemberId, address: SocketAddr, now: Instant) {
         if self.left.contains(id) {
             return;
@@ -145,7 +139,7 @@ impl JoinScheduler {
         }
     }
 
-    /// A member said good-bye: nobody waits for it.
+    /// Forgets a member that has left, so that it is not retried.
     pub(crate) fn forget(&mut self, id: &MemberId) {
         self.remembered.retain(|_, known| known.id != *id);
         self.discovered
@@ -156,10 +150,9 @@ impl JoinScheduler {
         }
     }
 
-    /// An address was tried, and led to a member or did not. A member is not
-    /// always where it says that others reach it: behind a published port, or
-    /// with several addresses. Where an address led to somebody, it is not tried
-    /// every round only because nobody is said to be there.
+    /// Records the result of a join attempt. A member may be reachable at another address than it
+    /// advertises, for example through a published port. Such an address is not retried in every
+    /// round merely because no member advertises it.
     pub(crate) fn record_attempt(&mut self, address: SocketAddr, succeeded: bool, now: Instant) {
         if succeeded {
             self.succeeded.insert(address, now);
@@ -168,14 +161,14 @@ impl JoinScheduler {
         }
     }
 
-    /// Whether an address is one of those that are tried.
+    /// Returns whether `address` is a candidate for join attempts.
     pub(crate) fn knows(&self, address: &SocketAddr) -> bool {
         self.seeds.contains(address)
             || self.discovered.contains_key(address)
             || self.remembered.contains_key(address)
     }
 
-    /// A member was heard by discovery.
+    /// Records a member that was found by discovery.
     pub(crate) fn on_discovered(&mut self, id: MemberId, address: SocketAddr, now: Instant) {
         self.discovered
             .retain(|_, (_, at)| now.saturating_duration_since(*at) < DISCOVERY_TTL);
@@ -184,8 +177,8 @@ impl JoinScheduler {
         }
     }
 
-    /// The addresses to try now, all at once, when these members are there.
-    /// May be asked at any time: an address is not tried too often.
+    /// Returns the addresses to try concurrently now, given the members that are `online`. It can
+    /// be called at any time, since each address is rate-limited.
     pub(crate) fn round(
         &mut self,
         online: &[(MemberId, SocketAddr)],
@@ -198,7 +191,7 @@ impl JoinScheduler {
             let tried = self.tried.get(address);
             tried.is_none_or(|at| now.saturating_duration_since(*at) >= gap)
         };
-        // The member that an address led to may be the one that was lost since.
+        // The member that was found at the address may be the one that has since been lost.
         let seed_gap = |address: &SocketAddr| {
             let succeeded = self.succeeded.get(address).copied();
             let is_alias =
@@ -213,7 +206,7 @@ impl JoinScheduler {
             .seeds
             .iter()
             .filter(|address| waited(address, seed_gap(address)));
-        // A member with two addresses is heard from both.
+        // A member with two addresses is discovered at both.
         let discovered = self
             .discovered
             .iter()
@@ -239,7 +232,8 @@ impl JoinScheduler {
         let all: BTreeSet<SocketAddr> = all.filter(wanted).copied().collect();
         let mut tries: Vec<SocketAddr> = all.into_iter().collect();
         tries.shuffle(&mut self.rng);
-        // Seeds and the others get half of a round each, and what is left.
+        // Seeds and other addresses each get half of a round, plus whatever the other half leaves
+        // unused.
         let is_seed = |address: &SocketAddr| self.seeds.contains(address);
         let (mut tries, mut others): (Vec<_>, Vec<_>) = tries.into_iter().partition(is_seed);
         tries.truncate(MAX_TRIES - others.len().min(MAX_TRIES / 2));
@@ -250,12 +244,12 @@ impl JoinScheduler {
         tries
     }
 
-    /// How long to wait for the next round.
+    /// Returns the jittered delay until the next round.
     pub(crate) fn pause(&mut self) -> Duration {
         ROUND_INTERVAL.mul_f64(self.rng.random_range(0.75..1.25))
     }
 
-    /// Takes note of who is there, and lets go of what is long past.
+    /// Records the online members and expires old entries.
     fn observe(&mut self, online: &[(MemberId, SocketAddr)], now: Instant) {
         for (id, address) in online {
             self.joined(id, *address, now);
@@ -289,7 +283,7 @@ mod tests {
             let at = now + ROUND_INTERVAL * n;
             let online = [(id(1), address(1)), (id(3), address(3))];
             assert_eq!(joiner.round(&online, at), [address(2)]);
-            // Asked again at once, nothing.
+            // An immediate second round tries nothing.
             assert_eq!(joiner.round(&online, at), []);
         }
     }
@@ -306,7 +300,7 @@ mod tests {
             let rounds = (1..=15).map(|n| joiner.round(&both, from + ROUND_INTERVAL * n).len());
             rounds.sum::<usize>()
         };
-        // Once in thirty seconds, in case it leads to somebody else by now.
+        // Retry every thirty seconds, in case another member is at the address by now.
         assert_eq!(tries(&mut joiner, now), 1);
         joiner.record_attempt(address(22), true, now + ROUND_INTERVAL * 15);
         let lost = now + ROUND_INTERVAL * 16;
@@ -354,7 +348,7 @@ mod tests {
         joiner.forget(&id(2));
         assert_eq!(joiner.round(&listed, now), []);
         assert_eq!(joiner.round(&[], now + ROUND_INTERVAL), []);
-        // Whoever starts there next is another member.
+        // The next process at that address is a different member.
         joiner.joined(&id(3), address(2), now + ROUND_INTERVAL);
         assert_eq!(joiner.round(&[], now + ROUND_INTERVAL * 2), [address(2)]);
     }

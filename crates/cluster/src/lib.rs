@@ -1,29 +1,27 @@
-//! Members that share their records.
+//! Shares DNS records between the members of a cluster.
 //!
-//! Every server watches its own containers and answers for those of all. The
-//! invariant: **a member alone writes its records, and what a member serves of
-//! another is what that one last said, for as long as that one is there.**
-//! There is nothing to merge, no clock to compare and nothing to bury:
+//! Every server watches its own containers and answers for those of all members. The invariant:
+//! **only a member itself writes its records, and others serve what it last announced for as long
+//! as it is online.** There is nothing to merge, no clock to compare and no per-record tombstone:
 //!
-//! - Each process is a member of its own, a [`MemberId`](member::MemberId): the
-//!   node's name and a number drawn at start. Its records are one *set* under
-//!   `(epoch, version)`; each change adds one to the version. The higher pair
-//!   of the *owner* wins; what its set lacks does not exist.
-//! - Changes travel as deltas: at once to a few members, from there by gossip.
-//!   Digests tell who has which versions; whoever lacks some pulls the set.
-//! - Membership decides what is served: a member that says good-bye, or is
-//!   found dead, takes its set with it, whatever others still believe.
+//! - Each process is a separate member with its own [`MemberId`](member::MemberId): the node's name
+//!   and a random number drawn at start. Its records form one *set*, versioned by
+//!   `(epoch, version)`; each change increments the version. The *owner's* highest version wins,
+//!   and a record that is not in the set does not exist.
+//! - Changes travel as deltas, directly to a few members and from there by gossip. Digests list the
+//!   versions that each member has, and a member that is behind pulls the set.
+//! - Membership decides what is served: when a member leaves or is declared dead, its set is
+//!   withdrawn, regardless of what other members believe.
 //!
-//! Inside, [`ledger`] is that protocol as a pure state machine, without clock,
-//! socket or randomness of its own; [`wire`] its messages; [`gossip`] the SWIM
-//! membership below (crate memberlist, behind a guarded transport); [`seeds`]
-//! and [`discovery`] find members; [`task`] joins them, on a runtime of its
-//! own that no query waits for.
+//! [`replication`] implements that protocol as a pure state machine, without its own clock, sockets
+//! or randomness, and [`wire`] defines its messages. [`gossip`] provides SWIM membership (the
+//! memberlist crate, over a guarded transport). [`seeds`] and [`discovery`] find members, and
+//! [`task`] joins them, on a separate runtime that no query waits for.
 //!
-//! Beside records, members tell each other which [`versions`] of zones they have, and
-//! what they want other DNS servers to be told.
+//! Besides records, members exchange the [`versions`] of their zones and their desired records for
+//! external DNS servers.
 //!
-//! The crate does not know Docker, what is in a zone or how the table answers.
+//! The crate knows nothing about Docker, zone contents or how the table answers queries.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The sources of this server, numbered for the cluster.
+//! Assigns numeric keys to this server's sources for replication.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -10,21 +10,18 @@ use portolan_table::RecordSource;
 use crate::features::DERIVED_KEY_BIT;
 use crate::replication::LocalChange;
 
-/// The sources that assert something, and their numbers.
+/// The replication keys of the local sources that currently have records.
 #[derive(Debug, Default)]
 pub(crate) struct LocalSourceIds {
-    /// Numbers of sources.
     keys: BTreeMap<RecordSource, u64>,
-    /// The last number given.
+    /// The last number assigned.
     last: u64,
-    /// What all numbers have in common.
+    /// The bits that are set in every key.
     key_bits: u64,
 }
 
-// === impl Locals ===
-
 impl LocalSourceIds {
-    /// The sources of derived names.
+    /// Creates the mapping for sources of derived names.
     pub(crate) fn derived() -> Self {
         Self {
             key_bits: DERIVED_KEY_BIT,
@@ -32,7 +29,7 @@ impl LocalSourceIds {
         }
     }
 
-    /// What it means for the cluster that some sources changed.
+    /// Converts changed sources into replication changes.
     pub(crate) fn apply(
         &mut self,
         changed: Vec<(RecordSource, Arc<[RecordRow]>)>,
@@ -43,7 +40,7 @@ impl LocalSourceIds {
             .collect()
     }
 
-    /// What it means for the cluster that these are all sources from now on.
+    /// Converts a complete list of sources into replication changes, withdrawing all others.
     pub(crate) fn replace(
         &mut self,
         all: Vec<(RecordSource, Arc<[RecordRow]>)>,
@@ -56,7 +53,7 @@ impl LocalSourceIds {
         self.apply(gone.into_iter().chain(all).collect())
     }
 
-    /// What it means that one source changed.
+    /// Converts one changed source. Returns `None` if an unknown source is withdrawn.
     fn change(&mut self, source: RecordSource, rows: Arc<[RecordRow]>) -> Option<LocalChange> {
         let origin = origin(&source).into();
         let key = if rows.is_empty() {
@@ -75,7 +72,7 @@ impl LocalSourceIds {
     }
 }
 
-/// What a source is, for people elsewhere.
+/// Describes a source for display on other members.
 pub(crate) fn origin(source: &RecordSource) -> String {
     match source {
         RecordSource::Container { id, name, .. } => {

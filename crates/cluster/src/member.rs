@@ -1,4 +1,4 @@
-//! Who is who.
+//! The identity and public status of cluster members.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,42 +6,40 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde::Serialize;
 
-/// A member, by process: its name and a number drawn when it started, so that
-/// neither a restart nor a name given twice makes two members one.
+/// The ID of one member process: its name plus a random number drawn at start, so that restarts and
+/// duplicate names still give distinct members.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct MemberId(Arc<str>);
 
-/// A member as this one sees it, for people.
+/// The status of a cluster member as this server sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {
-    /// The member, by process.
+    /// The ID of the member's process.
     pub id: String,
-    /// Its name; two may have the same.
+    /// The member's name, which need not be unique.
     pub name: String,
-    /// Where it is reached, UDP and TCP.
+    /// The member's UDP and TCP address.
     pub address: Option<String>,
-    /// What is known of it: `self`, `alive`, `leaving`, `failed`, `silent`.
+    /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
     pub state: String,
-    /// Epoch of its records.
+    /// The epoch of the member's record set.
     pub epoch: u64,
-    /// Version of its records, as known here.
+    /// The version of our copy of the member's record set.
     pub version: u64,
-    /// How many records it has.
+    /// The number of the member's records.
     pub records: usize,
-    /// Whether they are served, or some of them.
+    /// Whether at least some of the member's records are served.
     pub served: bool,
-    /// Whether its first sync is over.
+    /// Whether the member's first sync has finished.
     pub complete: bool,
 }
 
-/// Longest name of a member, in octets.
+/// Maximum length of a member's name in octets.
 pub(crate) const MAX_NAME: usize = 128;
 
-// === impl MemberId ===
-
 impl MemberId {
-    /// The member called `name` that started as `boot`. What cannot be part of
-    /// a name is left out of it.
+    /// Creates an ID from a name and the random number `boot`. Invalid characters are dropped, and
+    /// an overlong name is truncated.
     pub(crate) fn new(name: &str, boot: u64) -> Self {
         let mut short: String = name.chars().filter(|c| is_name_char(*c)).collect();
         while short.len() > MAX_NAME {
@@ -50,7 +48,7 @@ impl MemberId {
         Self(format!("{short}#{boot:016x}").into())
     }
 
-    /// Reads what [`as_str`](Self::as_str) gave.
+    /// Parses the format of [`as_str`](Self::as_str).
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (name, boot) = text.rsplit_once('#')?;
         let is_digit = |octet: u8| octet.is_ascii_digit() || matches!(octet, b'a'..=b'f');
@@ -59,17 +57,17 @@ impl MemberId {
         (is_name && is_number).then(|| Self(text.into()))
     }
 
-    /// The whole, for other members.
+    /// Returns the full ID in the form `name#number`.
     pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The whole, shared.
+    /// Returns the full ID as a shared string.
     pub(crate) fn shared(&self) -> Arc<str> {
         Arc::clone(&self.0)
     }
 
-    /// The member's name, for people.
+    /// Returns the member's name without the number.
     pub(crate) fn name(&self) -> &str {
         self.0.rsplit_once('#').map_or("", |(name, _)| name)
     }
@@ -87,7 +85,6 @@ impl fmt::Debug for MemberId {
     }
 }
 
-/// Whether a character can be part of a name.
 fn is_name_char(c: char) -> bool {
     !c.is_control() && !c.is_whitespace() && c != '#'
 }

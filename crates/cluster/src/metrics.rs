@@ -24,64 +24,61 @@ use crate::replication::WithdrawalReason;
 /// The metric families of the cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterMetrics {
-    /// Members by state, this one too.
+    /// Members by state, including this one.
     members: IntGaugeVec,
     /// Records by member.
     records: IntGaugeVec,
     /// Version of the set by member.
     version: IntGaugeVec,
-    /// Pairs of members that have one name.
+    /// Detected pairs of members with the same name.
     pub(crate) name_clashes: IntCounter,
-    /// Members that came.
     pub(crate) joined: IntCounter,
     /// Members whose records were withdrawn, by reason.
     withdrawals: IntCounterVec,
     /// Digests sent.
     pub(crate) digests: IntCounter,
-    /// Sets asked for.
+    /// Pull requests sent.
     pub(crate) pulls: IntCounter,
     /// Deltas that came out of order.
     pub(crate) gaps: IntCounter,
-    /// Messages that could not be read.
+    /// Messages that could not be decoded.
     pub(crate) bad_messages: IntCounter,
     /// Records of other members that were ignored.
     pub(crate) refused_records: IntCounter,
-    /// Our own records beyond what a member may have.
+    /// Our own records that exceed the per-member limit.
     unshared_records: IntGauge,
-    /// What was not taken, by what it was.
+    /// Items that the membership layer dropped or rejected, by kind.
     refused: IntCounterVec,
     /// Messages that could not be sent.
     pub(crate) send_errors: IntCounter,
     /// Attempts to join a member, by result.
     joins: IntCounterVec,
-    /// How long a set was known to be behind before it had caught up.
+    /// The time from learning that a set is outdated until it is current again.
     pub(crate) convergence: Histogram,
-    /// What the gauges are made from.
+    /// The per-cluster values from which the gauges are computed.
     gauge_state: Arc<Mutex<GaugeState>>,
 }
 
-/// The gauges of one cluster: those of a process add up. What it showed goes
-/// with it.
+/// One cluster's contribution to the process-wide gauges. It is removed on drop.
 #[derive(Debug)]
 pub(crate) struct ClusterGauges {
-    /// Where they are shown.
     families: ClusterMetrics,
-    /// Which of the clusters of this process it is.
+    /// The key of this cluster in the shared gauge state.
     number: u64,
 }
 
-/// What the gauges of all clusters of this process are made from.
+/// The gauge values of all clusters in this process.
 #[derive(Debug, Default)]
 struct GaugeState {
-    /// By cluster.
+    /// The values of each cluster, by its number.
     clusters: BTreeMap<u64, ClusterStats>,
-    /// How many clusters there were.
+    /// The last cluster number assigned.
     last: u64,
-    /// Names that have a record gauge, and a version gauge.
+    /// The member names that currently have a records series, and those that have a version series.
     names: (BTreeSet<String>, BTreeSet<String>),
 }
 
-/// What one cluster shows.
+/// The gauge values of one cluster.
 #[derive(Debug, Default)]
 struct ClusterStats {
     /// Members by state.
@@ -94,10 +91,10 @@ struct ClusterStats {
     unshared: i64,
 }
 
-/// The states that are always shown.
+/// The member states whose series are always exported.
 const STATES: [&str; 5] = ["self", "alive", "leaving", "failed", "silent"];
 
-/// The withdrawals that are always shown.
+/// The withdrawal reasons whose series are always exported.
 const WITHDRAWALS: [WithdrawalReason; 4] = [
     WithdrawalReason::Left,
     WithdrawalReason::Failed,
@@ -105,14 +102,12 @@ const WITHDRAWALS: [WithdrawalReason; 4] = [
     WithdrawalReason::Silent,
 ];
 
-// === impl Families ===
-
 impl ClusterMetrics {
-    /// Creates the families and registers them.
+    /// Creates the metric families and registers them.
     ///
     /// # Errors
     ///
-    /// If the registry already has one of them.
+    /// Fails if one of them is already registered.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let gauge_by = |name: &str, help: &str, label: &str| {
             registered(registry, IntGaugeVec::new(Opts::new(name, help), &[label])?)
@@ -227,7 +222,7 @@ impl ClusterMetrics {
         self.joins.with_label_values(&[result]).inc();
     }
 
-    /// Counts what was not taken since `before`.
+    /// Adds the increase of the drop counters since `before`.
     pub(crate) fn refused(&self, before: DropCounts, now: DropCounts) {
         for (what, before, now) in [
             ("event", before.dropped, now.dropped),
@@ -243,12 +238,12 @@ impl ClusterMetrics {
         }
     }
 
-    /// Counts a set that was asked for too often to be sent.
+    /// Counts a pull request that the rate limit dropped.
     pub(crate) fn refused_pull(&self) {
         self.refused.with_label_values(&["pull"]).inc();
     }
 
-    /// The gauges of one more cluster.
+    /// Creates the gauge handle for another cluster.
     pub(crate) fn gauges(&self) -> ClusterGauges {
         let mut gauge_state = self.gauge_state();
         gauge_state.last += 1;
@@ -260,8 +255,8 @@ impl ClusterMetrics {
         }
     }
 
-    /// Brings the gauges up to date. A gauge that stays is never reset: whoever
-    /// reads meanwhile finds what it was or what it is.
+    /// Recomputes the gauges. Series that remain are never reset, so a concurrent scrape sees
+    /// either the old or the new value.
     fn update(&self, gauge_state: &mut GaugeState) {
         let clusters = gauge_state.clusters.values();
         for state in STATES {
@@ -285,7 +280,6 @@ impl ClusterMetrics {
         set_all(&self.version, before_versions, &versions);
     }
 
-    /// What is shown; nothing panics while it is held.
     fn gauge_state(&self) -> MutexGuard<'_, GaugeState> {
         self.gauge_state
             .lock()
@@ -293,16 +287,14 @@ impl ClusterMetrics {
     }
 }
 
-// === impl Gauges ===
-
 impl ClusterGauges {
-    /// Shows the members of this cluster.
+    /// Updates the gauges from this cluster's members.
     pub(crate) fn set_members(&self, views: &[MemberView]) {
         let mut stats = ClusterStats::default();
         for view in views {
             let name = view.id.name();
             *stats.states.entry(view.state).or_insert(0) += 1;
-            // Members with one name, and restarts of one, add up.
+            // Members with the same name, including restarts of one, are summed.
             if view.served {
                 *stats.records.entry(name.to_owned()).or_insert(0) +=
                     gauge_value(view.records as u64);
@@ -317,7 +309,7 @@ impl ClusterGauges {
         self.families.update(&mut gauge_state);
     }
 
-    /// Shows how many of our own records are not shared.
+    /// Sets the number of our own records that are not shared.
     pub(crate) fn unshared(&self, records: usize) {
         let mut gauge_state = self.families.gauge_state();
         gauge_state
@@ -337,25 +329,23 @@ impl Drop for ClusterGauges {
     }
 }
 
-/// Sets the gauges of these names, and takes those away that had one before
-/// and have none now.
+/// Sets the series for the names in `now`, and removes those that are only in `before`.
 fn set_all(gauges: &IntGaugeVec, before: &mut BTreeSet<String>, now: &BTreeMap<String, i64>) {
     for (name, value) in now {
         gauges.with_label_values(&[name]).set(*value);
     }
     for name in before.iter().filter(|name| !now.contains_key(*name)) {
-        // It is there, as it was set before.
+        // This cannot fail, because the series was set before.
         drop(gauges.remove_label_values(&[name]));
     }
     *before = now.keys().cloned().collect();
 }
 
-/// A count as a gauge has it.
+/// Converts a count to a gauge value, saturating.
 fn gauge_value(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Registers a family and gives it back.
 fn registered<C: Collector + Clone + 'static>(
     registry: &Registry,
     family: C,
@@ -446,7 +436,7 @@ mod tests {
         }
     }
 
-    /// What a gauge says, as whoever scrapes it reads it.
+    /// Reads a gauge from the text exposition, as a scraper would.
     fn read(registry: &Registry, name: &str, label: &str) -> Option<i64> {
         let text = prometheus::TextEncoder::new()
             .encode_to_string(&registry.gather())

@@ -1,30 +1,25 @@
-//! Where the protocol's decisions leave: words to the log, numbers to the
-//! metrics.
+//! Writes replication notices to the log and the metrics.
 
 use crate::metrics::ClusterGauges;
 use crate::metrics::ClusterMetrics;
 use crate::replication::ReplicationNotice;
 
-/// Where decisions leave.
+/// The reporter that logs replication notices and counts them in metrics.
 #[derive(Debug)]
 pub(crate) struct NoticeReporter {
-    /// Numbers.
     pub(crate) metrics: ClusterMetrics,
-    /// Those of them that this cluster has for itself.
+    /// This cluster's contribution to the gauges.
     pub(crate) gauges: ClusterGauges,
 }
 
-// === impl Outlet ===
-
 impl NoticeReporter {
-    /// Says and counts what happened.
+    /// Logs and counts notices.
     pub(crate) fn report(&self, notices: Vec<ReplicationNotice>) {
         for notice in notices {
             self.report_one(notice);
         }
     }
 
-    /// Says and counts one thing.
     fn report_one(&self, notice: ReplicationNotice) {
         match notice {
             ReplicationNotice::Joined(member, address) => {

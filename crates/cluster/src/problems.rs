@@ -282,7 +282,7 @@ fn problem(kind: ProblemKind, subject: impl Into<String>, title: impl Into<Strin
     Problem::new(kind, subject, title).with_plugin(PLUGIN)
 }
 
-/// What to check on a host that does not respond.
+/// Returns the advice on what to check on a host that does not respond.
 fn checks(port: u16) -> String {
     format!(
         "check that the server runs with cluster_enabled, and that the firewall and \

@@ -1,17 +1,16 @@
-//! Who owns which records: the protocol, without clock and socket.
+//! The record replication protocol, without clock or sockets.
 //!
-//! A pure state machine: changes of this member's records, messages,
-//! membership and time go in; changes for the table and messages come out.
-//! Time only says how long to wait: no instant is ever told to another member,
-//! so that it does not matter what their clocks show.
+//! This is a pure state machine: changes to this member's records, messages, membership and time go
+//! in; changes for the table and messages come out. Time is used only for timeouts. No timestamp is
+//! ever sent to another member, so clock skew does not matter.
 //!
-//! **What is known** of another member is its set under a [`Stamp`](crate::wire::Stamp). It only
-//! moves forward: by a delta that begins where the set ends, or by a snapshot.
-//! Deltas that come too early are held. Whoever learns that a set is newer
-//! elsewhere, by a gap, an announcement or a digest, waits a little and pulls
-//! it: from its owner, or, every other time, from who told.
+//! **Replication.** Each other member's record set is stored with a
+//! [`SetVersion`](crate::wire::Stamp). It only moves forward, by a delta that starts at the stored
+//! version or by a snapshot. Deltas that arrive early are buffered. A member that learns of a newer
+//! version, from a gap, an announcement or a digest, waits briefly and pulls the set, alternating
+//! between its owner and the member that reported it.
 //!
-//! **What is served** follows from membership alone:
+//! **Serving** depends on membership alone:
 //!
 //! ```text
 //!           joined                  Bye                    hold is over
@@ -25,16 +24,14 @@
 //!                    +---------------- Bye, or replaced -------------------+
 //! ```
 //!
-//! What is said about a member that is not online is ignored, not stored: the
-//! event that it joined brings a pull. Who is gone stays gone. A member that
-//! is online by membership but whose heartbeat, which travels in all digests,
-//! stands still for 30 s is not served until it beats again.
+//! Messages about a member that is not online are ignored rather than stored, because its join
+//! event triggers a pull. A member that is gone never returns. If an online member's heartbeat,
+//! which all digests carry, does not advance for 30 s, its records are not served until it does.
 //!
-//! **A restart** is told by the new process: it sees a member with its own
-//! name at its own address, which nobody but itself can hold, and says so.
-//! Others withdraw the old records once they have the new ones. That is not
-//! left to the order in which members appear, which says nothing at a member
-//! that has just joined and hears of both at once.
+//! **Restarts** are announced by the new process: it sees a member with its own name at its own
+//! address, which no other process can hold, and declares it replaced. Others withdraw the old
+//! records once they have the new ones. The order in which members appear cannot be used for this,
+//! because a member that has just joined learns of both at once.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -86,68 +83,59 @@ pub(crate) use model::WithdrawalReason;
 pub(crate) use rounds::TOO_MANY_RECORDS;
 pub(crate) use serve::RejectionCounts;
 
-/// Largest gossip message, in octets: with memberlist's and AES's own it fits
+/// Maximum size of a gossip message in octets. With the overhead of memberlist and AES it fits into
 /// a datagram of 1,380.
 pub(crate) const MAX_GOSSIP: usize = 1_250;
 
-/// So many members can be followed.
+/// Maximum number of tracked members.
 pub(crate) const MAX_MEMBERS: usize = 256;
 
-/// Longer than this without being called means that the process was stopped:
-/// nobody else can be blamed for that time.
+/// A longer gap between calls means that this process was suspended. That time is not held against
+/// other members.
 const SUSPEND_THRESHOLD: Duration = Duration::from_secs(5);
 
-/// What one member knows: its own records and those of the others.
+/// The replication state machine of one member, holding its own records and those of all others.
 #[derive(Debug)]
 pub(crate) struct ReplicationState {
-    /// This member.
     me: MemberId,
-    /// Where others reach it, once that is known.
+    /// Our advertised address, once it is known.
     address: Option<SocketAddr>,
-    /// What members may claim.
     rules: ReplicationRules,
-    /// Chooses members and delays.
+    /// Picks random members and delays.
     rng: SmallRng,
-    /// Our records.
     own: LocalRecordSet,
-    /// How many of them there was no room for, and how many there may be, as
-    /// last told.
+    /// The last reported number of our records that exceed the limit, and that limit.
     unshared: (usize, usize),
     /// Our records that fail validation and are not shared, by source.
     own_refusals: BTreeMap<u64, RejectionCounts>,
-    /// What members say to publishers.
+    /// The desired sets of all members, for publishers.
     desired_sets: DesiredSetExchange,
-    /// What they see of the targets of pools.
+    /// The members' votes on the health of pool targets.
     ballots: BallotExchange,
-    /// Our heartbeat.
     beat: u64,
-    /// Whether we said good-bye.
+    /// Whether we have announced that we are leaving.
     has_left: bool,
-    /// Former instances of this member, and until when others are told.
+    /// Previous instances of this member, with the time until which their replacement is announced.
     formers: BTreeMap<MemberId, Instant>,
-    /// The other members.
     members: BTreeMap<MemberId, RemoteMember>,
-    /// Those who will not come back.
+    /// Members that have left or were replaced.
     tombstones: Tombstones,
-    /// Members of one name, once that has been told.
+    /// Pairs of members with the same name that were already reported.
     clashes: BTreeSet<(MemberId, MemberId)>,
-    /// Members that others speak of and that have not joined yet, and since
-    /// when: word of them is on its way.
+    /// Members that others have mentioned but whose join event has not arrived yet, with the time
+    /// of the first mention.
     awaited: BTreeMap<MemberId, Instant>,
-    /// Who asked for a set before we heard that they joined, and when.
+    /// Pull requests that arrived before their sender's join event, with their arrival time.
     early_pulls: VecDeque<(Instant, PullRequest)>,
-    /// The member that the last digest ended with.
+    /// The last member in the previous digest.
     cursor: Option<MemberId>,
-    /// When the heart beats next.
+    /// The time of the next heartbeat.
     beat_at: Instant,
-    /// When the ledger was last called.
+    /// The time of the last call into this state machine.
     called: Instant,
 }
 
-// === impl Ledger ===
-
 impl ReplicationState {
-    /// A member that knows nobody.
     pub(crate) fn new(me: MemberId, rules: ReplicationRules, seed: u64, now: Instant) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         Self {
@@ -174,7 +162,7 @@ impl ReplicationState {
         }
     }
 
-    /// Sources of this member have other records.
+    /// Applies changes to the records of this member's sources.
     pub(crate) fn apply_local(
         &mut self,
         changes: Vec<LocalChange>,
@@ -201,7 +189,7 @@ impl ReplicationState {
         actions
     }
 
-    /// The first sync of this member is over.
+    /// Marks this member's first sync as finished.
     pub(crate) fn complete(&mut self, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.own.set_complete(now);
@@ -210,12 +198,12 @@ impl ReplicationState {
         actions
     }
 
-    /// Says good-bye. Nothing is told any more.
+    /// Announces that this member is leaving. Nothing is sent afterwards.
     pub(crate) fn leave(&mut self, now: Instant) -> ReplicationActions {
         self.leave_for(self.rules.leave_hold, now)
     }
 
-    /// Says good-bye; others keep our records for `hold`.
+    /// Announces that this member is leaving. Others keep its records for `hold`.
     pub(crate) fn leave_for(&mut self, hold: Duration, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         if self.has_left {
@@ -232,8 +220,8 @@ impl ReplicationState {
         actions
     }
 
-    /// Comes back as another member, after a good-bye, with the same records. What
-    /// is known of others stays: they are joined again in a moment.
+    /// Rejoins under a new ID after leaving, with the same records. The state of other members is
+    /// kept, since they are about to be joined again.
     pub(crate) fn return_as(&mut self, me: MemberId, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         let former = std::mem::replace(&mut self.me, me);
@@ -247,8 +235,7 @@ impl ReplicationState {
         actions
     }
 
-    /// Members may claim other things from now on. What they have claimed
-    /// before is looked at again.
+    /// Applies new limits and revalidates the records that members have already announced.
     pub(crate) fn set_rules(
         &mut self,
         rules: ReplicationRules,
@@ -267,7 +254,7 @@ impl ReplicationState {
         }
         let bounds = |rules: &ReplicationRules| (rules.max_records, rules.max_octets);
         if bounds(&before) != bounds(&self.rules) {
-            // What was too much may fit now: the next digest has it pulled.
+            // An oversized set may fit now. The next digest triggers a pull.
             for member in self.members.values_mut() {
                 member.refused_until = None;
             }
@@ -276,20 +263,20 @@ impl ReplicationState {
         actions
     }
 
-    /// What is said to the other side of a push/pull: all that is known of who
-    /// has what. The other side says the same, so that none is answered.
+    /// Returns our side of a push/pull exchange: a digest of all known sets. The peer sends the
+    /// same, so neither needs a reply.
     pub(crate) fn exchange(&self) -> Bytes {
         self.full_digest()
     }
 
-    /// When [`tick`](Self::tick) wants to be called.
+    /// Returns the time at which [`tick`](Self::tick) must be called next.
     pub(crate) fn due(&self) -> Option<Instant> {
         let members = self.members.values().filter_map(RemoteMember::due);
         let flush = self.own.flush_at().filter(|_| !self.has_left);
         members.chain(flush).chain([self.beat_at]).min()
     }
 
-    /// Time has passed.
+    /// Handles all expired timers.
     pub(crate) fn tick(&mut self, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.flush(now, &mut actions);
@@ -301,7 +288,7 @@ impl ReplicationState {
         actions
     }
 
-    /// The members, this one first.
+    /// Returns the status of all members, this one first.
     pub(crate) fn views(&self, now: Instant) -> Vec<MemberView> {
         let stamp = self.own.stamp();
         let me = MemberView {
@@ -329,7 +316,7 @@ impl ReplicationState {
         [me].into_iter().chain(others).collect()
     }
 
-    /// All that is served of other members.
+    /// Returns all served records of other members.
     pub(crate) fn remote(&self) -> Vec<RemoteChange> {
         let mut all = Vec::new();
         for (id, member) in self.members.iter().filter(|(_, member)| member.served) {
@@ -348,15 +335,15 @@ impl ReplicationState {
         all
     }
 
-    /// Epoch and version of our records.
+    /// Returns the epoch and version of our record set.
     #[cfg(test)]
     pub(crate) fn version(&self) -> (u64, u64) {
         let stamp = self.own.stamp();
         (stamp.epoch, stamp.version)
     }
 
-    /// Whether the sets of all members that are there, and of those that are
-    /// said to be, are at hand, none of them known to be newer elsewhere.
+    /// Returns whether we have the sets of all online and awaited members, and know of no newer
+    /// version of any.
     pub(crate) fn is_settled(&self) -> bool {
         let is_settled =
             |member: &RemoteMember| member.set.is_known() && member.pending_pull.is_none();
@@ -371,8 +358,8 @@ impl ReplicationState {
         self.awaited.is_empty() && online.all(is_ready)
     }
 
-    /// Begins to handle something: notes the time, and forgives the others the
-    /// time that this process was stopped.
+    /// Starts handling an input: records the time, and extends the other members' leases by any
+    /// time that this process was suspended.
     fn begin(&mut self, now: Instant) -> ReplicationActions {
         let gap = now.saturating_duration_since(self.called);
         self.called = self.called.max(now);
@@ -385,7 +372,7 @@ impl ReplicationState {
         ReplicationActions::default()
     }
 
-    /// Tells how many of our records are not shared, if that has changed.
+    /// Reports the number of our records that are not shared, if it has changed.
     fn report_unshared(&mut self, actions: &mut ReplicationActions) {
         let unshared = self.own.waiting();
         let limit = self.own.limit();

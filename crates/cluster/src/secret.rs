@@ -1,4 +1,4 @@
-//! Keys from what people configure.
+//! Derives encryption keys from the configured secrets.
 
 use std::num::NonZeroU32;
 
@@ -6,17 +6,16 @@ use ring::pbkdf2;
 
 use crate::config::GossipSecret;
 
-/// How often the hash is taken: what OWASP asks for with HMAC-SHA-256, and more.
+/// The number of PBKDF2 iterations.
 const PBKDF2_ITERATIONS: NonZeroU32 = NonZeroU32::new(210_000).expect("not zero");
 
-/// The same at all members, since they have nothing else in common.
+/// A fixed salt, because members share nothing but the passphrase.
 const SALT: &[u8] = b"portolan/cluster/1";
 
-/// Octets of a derived key: AES-256.
+/// The length of a derived key in octets, for AES-256.
 const KEY_LEN: usize = 32;
 
-/// The key that a secret stands for. Takes a good part of a second for a
-/// passphrase.
+/// Returns the key for a secret. Deriving one from a passphrase takes a good part of a second.
 pub(crate) fn key(secret: &GossipSecret) -> Vec<u8> {
     match secret {
         GossipSecret::Key(key) => key.clone(),

@@ -1,4 +1,4 @@
-//! From the seeds that were configured to addresses.
+//! Resolves the configured seeds to addresses.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -16,28 +16,26 @@ use tokio::time::timeout;
 
 use crate::config::Seed;
 
-/// Looks up seeds, and remembers what was found. Clones are the same.
+/// A resolver for seeds that remembers the last results. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SeedResolver {
-    /// What was found, and not, by seed.
     known: Arc<Mutex<BTreeMap<Seed, SeedState>>>,
 }
 
-/// What is known of a seed.
+/// The resolution state of one seed.
 #[derive(Debug, Default)]
 struct SeedState {
     /// The addresses that were found last.
     addresses: Vec<SocketAddr>,
     /// The error, if the latest lookup failed.
     failure: Option<String>,
-    /// Whether a look-up is under way: one that hangs holds a thread.
+    /// Whether a lookup is in flight. Only one may be, because a hanging lookup blocks a thread.
     busy: bool,
 }
 
 /// The result of the latest lookup of a seed.
 #[derive(Debug)]
 pub(crate) struct SeedLookup {
-    /// The seed.
     pub(crate) seed: Seed,
     /// The addresses that were found last.
     pub(crate) addresses: Vec<SocketAddr>,
@@ -45,20 +43,18 @@ pub(crate) struct SeedLookup {
     pub(crate) failure: Option<String>,
 }
 
-/// How long a look-up is waited for.
+/// The time to wait for lookups.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// So many seeds are looked up.
+/// Maximum number of seeds that are resolved.
 const MAX_SEEDS: usize = 64;
 
-/// So many addresses may a seed have.
+/// Maximum number of addresses per seed.
 const MAX_ADDRESSES: usize = 256;
 
-// === impl Seeds ===
-
 impl SeedResolver {
-    /// All addresses of all seeds, in order and each once. A seed that cannot
-    /// be looked up has the addresses it had. Ends in a few seconds.
+    /// Returns the sorted, distinct addresses of all seeds. A seed whose lookup fails keeps its
+    /// previous addresses. Waits at most `LOOKUP_TIMEOUT`.
     pub(crate) async fn resolve(&self, seeds: &[Seed]) -> Vec<SocketAddr> {
         let seeds: BTreeSet<&Seed> = seeds.iter().take(MAX_SEEDS).collect();
         self.known().retain(|seed, _| seeds.contains(seed));
@@ -72,7 +68,7 @@ impl SeedResolver {
             }
         }
         let all = async { while lookups.join_next().await.is_some() {} };
-        // What is not there by then comes next time.
+        // Lookups that finish later are used by the next call.
         let late = timeout(LOOKUP_TIMEOUT, all).await.is_err();
         lookups.detach_all();
         let mut known = self.known();
@@ -97,18 +93,18 @@ impl SeedResolver {
         self.known().iter().map(lookup).collect()
     }
 
-    /// Begins a look-up, unless one is under way.
+    /// Marks a lookup as in flight. Returns `false` if one already is.
     fn begin(&self, seed: &Seed) -> bool {
         let mut known = self.known();
         let known = known.entry(seed.clone()).or_default();
         !std::mem::replace(&mut known.busy, true)
     }
 
-    /// Looks a seed up, however long that takes.
+    /// Resolves a seed without a timeout and stores the result.
     async fn look_up(self, seed: Seed) {
         let found = lookup_host((seed.host.as_str(), seed.port)).await;
         let mut known = self.known();
-        // Unless it is no seed any more.
+        // The seed may have been removed in the meantime.
         let Some(known) = known.get_mut(&seed) else {
             return;
         };
@@ -122,16 +118,13 @@ impl SeedResolver {
         }
     }
 
-    /// What is known; nothing panics while it is held.
     fn known(&self) -> MutexGuard<'_, BTreeMap<Seed, SeedState>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl Known ===
-
 impl SeedState {
-    /// A seed has been looked up.
+    /// Stores the addresses that a lookup returned.
     fn found(&mut self, seed: &Seed, addresses: Vec<SocketAddr>) {
         if addresses.is_empty() {
             self.failure = Some("no address".to_owned());
@@ -148,7 +141,7 @@ impl SeedState {
     }
 }
 
-/// The address that a host is written as, if it is one.
+/// Parses a host as an IP address, with or without brackets.
 fn address(host: &str) -> Result<IpAddr, std::net::AddrParseError> {
     host.trim_start_matches('[').trim_end_matches(']').parse()
 }

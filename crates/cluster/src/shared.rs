@@ -1,4 +1,4 @@
-//! What a member's task shares with its handle, and why it may not start.
+//! The state that the cluster task shares with its handle, and the report of a failed start.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -20,29 +20,25 @@ use crate::problems;
 use crate::start_error::ClusterStartError;
 use crate::versions::ZoneVersionExchange;
 
-/// What the task and the handle share.
+/// The state that the cluster task shares with its handle.
 #[derive(Debug)]
 pub(crate) struct ClusterShared {
-    /// Layers that the records belong to, in the order they were attached.
+    /// The attached layers, in the order of attachment.
     pub(crate) layers: Mutex<Vec<Arc<AttachmentState>>>,
-    /// Tells that there is something new about them.
+    /// Notifies the task that a layer or its sources have changed.
     pub(crate) changed: Arc<Notify>,
-    /// Versions of zones.
     pub(crate) versions: ZoneVersionExchange,
-    /// What publishers offer, and are told.
+    /// The channels through which publishers offer jobs and learn the election results.
     pub(crate) election: PublisherElection,
-    /// What this server sees of the targets of pools.
+    /// This server's votes on the health of pool targets.
     pub(crate) ballot: watch::Sender<HealthBallot>,
-    /// What the others see of them.
+    /// The tally of the other members' votes.
     pub(crate) count: watch::Sender<PeerVotes>,
-    /// Who there is.
+    /// The current status of all members.
     pub(crate) members: ArcSwap<Vec<MemberStatus>>,
 }
 
-// === impl Shared ===
-
 impl ClusterShared {
-    /// The layers, locked.
     pub(crate) fn layers(&self) -> MutexGuard<'_, Vec<Arc<AttachmentState>>> {
         self.layers.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -4,20 +4,20 @@ use thiserror::Error;
 
 use crate::advertise::AdvertiseError;
 
-/// A member could not start.
+/// An error from starting a cluster member.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ClusterStartError {
-    /// It does not know by which address others reach it.
+    /// The address to advertise cannot be determined.
     #[error(transparent)]
     Advertise(#[from] AdvertiseError),
-    /// Membership did not start.
+    /// The membership layer failed to start.
     #[error("{0}")]
     Membership(String),
-    /// The runtime did not start.
+    /// The member's runtime failed to start.
     #[error("cannot start the cluster thread")]
     Thread(#[source] std::io::Error),
-    /// The task that starts it was ended.
+    /// The start-up task was cancelled.
     #[error("the start was interrupted")]
     Interrupted,
 }

@@ -1,8 +1,7 @@
-//! The task that joins the protocol, membership and the table.
+//! The task that connects replication, membership and the record table.
 //!
-//! It finishes what is at hand before it takes what comes from elsewhere. What
-//! may take long, a connection to another member, is a task of its own; they
-//! are bounded in number and time.
+//! It finishes each input before it takes the next. Slow work, such as a connection to another
+//! member, runs in separate tasks that are limited in number and duration.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -60,99 +59,87 @@ mod joining;
 mod outgoing;
 mod start;
 
-/// The task.
+/// The event loop of a cluster member, which drives replication, membership and joining.
 pub(crate) struct ClusterTask {
-    /// What the handle sees, and the layers.
     shared: Arc<ClusterShared>,
-    /// The protocol.
     replication: ReplicationState,
-    /// Where others reach this member.
     advertised: AdvertisedAddress,
-    /// Since when the machine has that address no more.
+    /// The time since which the advertised address has been missing from this machine.
     lost: Option<Instant>,
-    /// What the member was told at start.
+    /// The configuration at start.
     config: ClusterConfig,
-    /// Membership.
     gossip: Arc<GossipNode>,
-    /// What membership says.
+    /// Events from the membership layer.
     events: mpsc::Receiver<gossip::GossipEvent>,
-    /// What other members are told when states are exchanged.
+    /// Our digest for push/pull exchanges.
     exchange: Arc<ArcSwap<Bytes>>,
-    /// When that, and what people are shown, was made.
+    /// The time at which `exchange` and the member status were last refreshed.
     refreshed_at: Instant,
-    /// Whether there has been anything since.
+    /// Whether anything has changed since the last refresh.
     is_dirty: bool,
-    /// Our own sources.
+    /// The keys of our sources of explicit names.
     locals: LocalSourceIds,
-    /// The same of derived names.
+    /// The keys of our sources of derived names.
     derived: LocalSourceIds,
-    /// Services here and elsewhere that have one name.
+    /// Detects derived names that collide with those of other members.
     collisions: NameCollisionDetector,
-    /// The layers that were told what other members assert.
+    /// The layers that have received the other members' records.
     known: Vec<Arc<AttachmentState>>,
-    /// The layer whose sources are ours.
+    /// The layer whose sources are announced as ours.
     published: Option<AnnouncedLayer>,
-    /// What they want other DNS servers to be told.
+    /// The desired records of our sources, for `publish`.
     local_desired: LocalDesired,
-    /// Whom to join.
     joiner: JoinScheduler,
-    /// How attempts to join went.
+    /// The results of join attempts.
     joins: mpsc::Receiver<JoinResult>,
-    /// For attempts to tell.
+    /// The sender that join attempts report to.
     join_results: mpsc::Sender<JoinResult>,
-    /// Why members could not be joined, as it was said last.
+    /// The latest join error per address.
     join_errors: JoinErrors,
-    /// Looks up seeds.
     seeds: SeedResolver,
-    /// Addresses of the seeds, as they are found out.
+    /// The results of seed lookups.
     lookups: mpsc::Receiver<Vec<SocketAddr>>,
-    /// For look-ups to tell.
+    /// The sender that seed lookups report to.
     lookup_results: mpsc::Sender<Vec<SocketAddr>>,
-    /// Who was heard on the network.
+    /// Peers found by broadcast, or `None` while discovery is off.
     discovered: Option<mpsc::Receiver<DiscoveredPeer>>,
-    /// Finds members on the network.
+    /// The parameters for starting discovery.
     discovery: DiscoveryControl,
-    /// What the keys are made from.
+    /// The secrets from which the current keys are derived.
     secrets: Vec<GossipSecret>,
-    /// What may change.
     settings: watch::Receiver<ClusterSettings>,
-    /// How far the start has come.
+    /// The progress of the initial join and sync.
     start: StartupProgress,
-    /// What membership has not taken so far.
+    /// The drop counters that were last added to the metrics.
     refusals: DropCounts,
-    /// Tasks for what may take long.
+    /// Tracks the tasks for slow work.
     tasks: TaskTracker,
-    /// How many of them may send at a time.
+    /// Limits the number of concurrent TCP sends.
     senders: Arc<Semaphore>,
-    /// Problems.
     health: ClusterHealth,
-    /// Log and metrics.
     notice_reporter: NoticeReporter,
-    /// Makes it leave.
+    /// Makes the member leave when cancelled.
     stop: CancellationToken,
 }
 
-/// Events of membership that may wait.
+/// The capacity of the queue of membership events.
 const MAX_QUEUED_EVENTS: usize = 4_096;
 
-/// Sets that may be on their way to other members at a time.
+/// Maximum number of concurrent TCP sends to other members.
 const MAX_CONCURRENT_SENDS: usize = 64;
 
-/// How often members are compared with what events said.
+/// The interval at which the member list is checked for lost events.
 const ROSTER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often what states are exchanged with, and what people are shown, is
-/// made anew, at most.
+/// The minimum interval between refreshes of the exchange digest and the member status.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long membership may take to tell others that this member leaves. They
-/// have our own good-bye already; this only spares them the search.
+/// The time that the membership layer may take to announce our departure. Others already have our
+/// `Bye`; this only saves them from probing us.
 const GOSSIP_LEAVE_TIMEOUT: Duration = Duration::from_millis(100);
 
-// === impl ClusterTask ===
-
 impl ClusterTask {
-    /// Listens for members.
+    /// Determines the advertised address, starts the membership layer and creates the task.
     pub(crate) async fn build(
         config: ClusterConfig,
         shared: Arc<ClusterShared>,
@@ -230,7 +217,7 @@ impl ClusterTask {
         })
     }
 
-    /// Takes part until told to stop; then leaves.
+    /// Runs the event loop until it is stopped, then leaves the cluster.
     pub(crate) async fn run(mut self) {
         let mut roster = tokio::time::interval(ROSTER_INTERVAL);
         let without_seeds = self.settings.borrow().seeds.is_empty();
@@ -261,7 +248,7 @@ impl ClusterTask {
                 }
                 () = tokio::time::sleep_until(due) => {}
             }
-            // However much there is to hear, time goes on.
+            // Check the timers after every input, so that a flood of messages cannot starve them.
             if self.replication.due().is_some_and(|due| due <= now()) {
                 let actions = self.replication.tick(now());
                 self.perform(actions).await;
@@ -276,7 +263,7 @@ impl ClusterTask {
         self.leave().await;
     }
 
-    /// When there is something to do although nothing happens.
+    /// Returns the time of the next timer.
     fn due(&self) -> Instant {
         let replication = self.replication.due().map(Instant::from_std);
         let start = (!self.start.is_over).then(|| Instant::now() + QUIET_PERIOD);
@@ -286,7 +273,6 @@ impl ClusterTask {
         all.min().unwrap_or(idle)
     }
 
-    /// Membership says something.
     async fn on_event(&mut self, event: gossip::GossipEvent) {
         self.gossip.release(&event);
         let actions = match event {
@@ -303,7 +289,6 @@ impl ClusterTask {
         self.perform(actions).await;
     }
 
-    /// What may change has changed.
     async fn on_settings(&mut self) {
         let settings = self.settings.borrow_and_update().clone();
         self.set_discovery(settings.seeds.is_empty());
@@ -313,7 +298,7 @@ impl ClusterTask {
         self.find_seeds(settings.seeds);
     }
 
-    /// Changes the keys, if the secrets have changed.
+    /// Replaces the keys if the secrets have changed.
     async fn set_secrets(&mut self, secrets: Vec<GossipSecret>) {
         if secrets == self.secrets {
             self.health.reporter.clear(problems::SECRET_NOT_APPLIED, "");
@@ -343,7 +328,7 @@ impl ClusterTask {
         }
     }
 
-    /// Compares who is there with what events said.
+    /// Reconciles with the full member list and runs the other once-per-second work.
     async fn on_roster(&mut self) {
         let online = self.gossip.online().await;
         let actions = self.replication.roster(&online, now());
@@ -359,7 +344,7 @@ impl ClusterTask {
         self.recover().await;
     }
 
-    /// Tells others what is seen of targets here, and pools what is seen elsewhere.
+    /// Sends our votes on pool targets to other members, and passes their tally to our pools.
     async fn share_votes(&mut self, has_voted: bool) {
         let ballot = has_voted.then(|| self.shared.ballot.borrow().clone());
         let actions = self.replication.vote(ballot, now());
@@ -371,7 +356,7 @@ impl ClusterTask {
         }
     }
 
-    /// Makes anew what states are exchanged with and what people are shown.
+    /// Refreshes the exchange digest, gauges, problems and member status.
     fn refresh(&mut self) {
         self.refreshed_at = Instant::now();
         self.is_dirty = false;
@@ -387,7 +372,7 @@ impl ClusterTask {
         self.shared.members.store(Arc::new(members.collect()));
     }
 
-    /// Says good-bye, and ends membership.
+    /// Sends our `Bye` and stops the membership layer.
     async fn leave(&mut self) {
         let actions = self.replication.leave(now());
         self.perform(actions).await;
@@ -397,7 +382,7 @@ impl ClusterTask {
     }
 }
 
-/// Begins membership.
+/// Starts the membership layer.
 async fn start_gossip(
     config: &ClusterConfig,
     me: &MemberId,
@@ -430,22 +415,21 @@ async fn start_gossip(
     Ok(gossip)
 }
 
-/// The time, as the protocol takes it.
+/// Returns tokio's current time as a standard `Instant`.
 fn now() -> std::time::Instant {
     Instant::now().into_std()
 }
 
-/// The keys of secrets. Deriving one takes a while.
+/// Derives the keys of `secrets` on a blocking thread. Returns `None` if that task fails.
 async fn keys(secrets: Vec<GossipSecret>) -> Option<Vec<Vec<u8>>> {
     let derived = tokio::task::spawn_blocking(move || {
         let keys = secrets.iter().map(secret::key);
         keys.collect()
     });
-    // Never none for some: that would be plaintext.
+    // Never fall back to an empty list, which would mean plaintext.
     derived.await.ok()
 }
 
-/// A member, for people.
 fn member(view: MemberView) -> MemberStatus {
     MemberStatus {
         name: view.id.name().to_owned(),

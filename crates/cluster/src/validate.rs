@@ -1,4 +1,4 @@
-//! What a member may claim.
+//! Validation of the records that other members announce.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -9,17 +9,15 @@ use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_table::RecordRow;
 
-/// Where the names of addresses are.
 const REVERSE_ZONES: [&[u8]; 2] = [b"\x07in-addr\x04arpa\x00", b"\x03ip6\x04arpa\x00"];
 
 /// The reason for refusing a name that `cluster_allowed_zones` excludes.
 pub(crate) const OUTSIDE_ZONES: &str = "a name outside `allowed_zones`";
 
-/// Whether a member may claim a record; if not, why.
+/// Checks that a member may announce `row`. The error is the reason for rejecting it.
 ///
-/// The names of addresses are held to the reverse zones: a name that exists
-/// answers for all its types, so that one such record anywhere else would hide
-/// what that name really has.
+/// PTR records are restricted to the reverse zones: an existing name answers for all record types,
+/// so a PTR record anywhere else would hide the real records of that name.
 pub(crate) fn check(row: &RecordRow, zones: &[Name]) -> Result<(), &'static str> {
     check_name(&row.owner)?;
     let subject = match &row.rdata {
@@ -38,7 +36,7 @@ pub(crate) fn check(row: &RecordRow, zones: &[Name]) -> Result<(), &'static str>
             check_target(target).map(|()| target)?
         }
     };
-    // RFC 6761     if zones.is_empty() || zones6.3: these names stand for the client itself, never for another host.
+    // RFC 6761 §6.3: these names refer to the client itself, never to another host.
     let is_localhost = || {
         matches!(
             SensitiveNameKind::classify(subject),
@@ -54,7 +52,7 @@ pub(crate) fn check(row: &RecordRow, zones: &[Name]) -> Result<(), &'static str>
     }
 }
 
-/// Whether a name is one that hosts have, or a wildcard below one.
+/// Checks that `name` is a valid host name, or a wildcard below one.
 pub(crate) fn check_name(name: &Name) -> Result<(), &'static str> {
     let mut labels = name.labels();
     let Some(first) = labels.next() else {
@@ -74,7 +72,7 @@ pub(crate) fn check_name(name: &Name) -> Result<(), &'static str> {
     }
 }
 
-/// Whether a name is one that hosts have.
+/// Checks that the target of a CNAME or PTR record is a valid host name and not a wildcard.
 fn check_target(name: &Name) -> Result<(), &'static str> {
     if name.is_wildcard() {
         return Err("a wildcard as a target");
@@ -82,13 +80,13 @@ fn check_target(name: &Name) -> Result<(), &'static str> {
     check_name(name)
 }
 
-/// Whether a label has letters, digits, hyphens and underscores only.
+/// Returns whether a label consists only of letters, digits, hyphens and underscores.
 fn is_host_label(label: &[u8]) -> bool {
     let plain = |octet: &u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
     label.iter().all(plain)
 }
 
-/// Whether an address is one that a host can have on a network.
+/// Rejects unspecified, loopback, multicast and broadcast addresses.
 fn check_address(address: IpAddr) -> Result<(), &'static str> {
     let address = address.to_canonical();
     let is_bad = address.is_unspecified()
@@ -102,7 +100,8 @@ fn check_address(address: IpAddr) -> Result<(), &'static str> {
     }
 }
 
-/// The address that a reverse name is of (RFC 1035 §3.5, RFC 3596 §2.5), if it is of one.
+/// Parses a reverse name (RFC 1035 §3.5, RFC 3596 §2.5). Returns `None` if the name does not encode
+/// a complete address.
 fn parse_reverse_name(name: &Name) -> Option<IpAddr> {
     let labels: Vec<&[u8]> = name.labels().collect();
     let number = |label: &&[u8], radix| {
@@ -220,23 +219,19 @@ mod tests {
         }
     }
 
-    /// An address record.
     fn row(owner: &str, address: &str) -> RecordRow {
         let address: IpAddr = address.parse().unwrap();
         row_with_rdata(owner, address.into())
     }
 
-    /// An alias.
     fn cname(owner: &str, target: &str) -> RecordRow {
         row_with_rdata(owner, Rdata::Cname(target.parse().unwrap()))
     }
 
-    /// The name of an address.
     fn ptr(owner: &str, target: &str) -> RecordRow {
         row_with_rdata(owner, Rdata::Ptr(target.parse().unwrap()))
     }
 
-    /// A record.
     fn row_with_rdata(owner: &str, rdata: Rdata) -> RecordRow {
         let owner = owner.parse().unwrap();
         RecordRow {

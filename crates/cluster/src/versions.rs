@@ -1,7 +1,7 @@
-//! Versions of zones, as members tell them to each other.
+//! The exchange of zone versions between members.
 //!
-//! Secondaries may ask any member, so members that have one content have to number it
-//! alike. What follows from what is heard is up to whoever serves the zones.
+//! A secondary may query any member, so members that serve the same content must use the same
+//! serial. The code that serves the zones decides how to react to a received version.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,49 +17,46 @@ use tokio::sync::broadcast;
 
 use crate::member::MemberId;
 
-/// A version of a zone.
+/// The serial and content digest of a zone, as announced to other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneVersion {
-    /// The apex.
+    /// The name of the zone apex.
     pub zone: Name,
-    /// Its serial.
+    /// The SOA serial.
     pub serial: u32,
-    /// A digest of its content.
+    /// A digest of the zone's content.
     pub content: u64,
 }
 
-/// Where versions are told to other members, and heard of them. Clones are the same.
+/// A handle for announcing zone versions to other members and receiving theirs. Clones share their
+/// state.
 #[derive(Clone, Debug)]
 pub struct ZoneVersionExchange(Arc<VersionExchangeState>);
 
-/// What the clones share.
 #[derive(Debug)]
 struct VersionExchangeState {
-    /// What this member has to tell.
     own: Mutex<LocalZoneVersions>,
-    /// Says that there is something new to tell.
+    /// Notified when there is a new version to announce.
     changed: Notify,
-    /// What others have told, and who.
+    /// Versions received from other members, each with the sender's name.
     received: broadcast::Sender<(Arc<str>, ZoneVersion)>,
 }
 
-/// What this member has to tell.
+/// The zone versions that this member announces.
 #[derive(Debug, Default)]
 struct LocalZoneVersions {
-    /// Serials and contents by zone.
+    /// The serial and content digest of each zone.
     versions: BTreeMap<Name, (u32, u64)>,
-    /// The zones whose versions nobody was told yet.
+    /// The zones whose current version has not been announced yet.
     unannounced: BTreeSet<Name>,
-    /// The zone that was told last of those that are told again and again.
+    /// The last zone of the previous page of periodic announcements.
     cursor: Option<Name>,
-    /// The id of this member, and the number that it has chosen under that id.
+    /// This member's id, and the serial series that it chose under that id.
     series: Option<(MemberId, u64)>,
 }
 
-// === impl Versions ===
-
 impl ZoneVersionExchange {
-    /// Tells others a version, in the place of the one before.
+    /// Announces a zone version to the other members, replacing the previous version of that zone.
     pub fn announce(&self, version: ZoneVersion) {
         let ZoneVersion {
             zone,
@@ -74,7 +71,7 @@ impl ZoneVersionExchange {
         }
     }
 
-    /// Which series of serials this member uses.
+    /// Returns the number of the serial series that this member uses.
     pub fn serial_series(&self) -> u64 {
         self.lock_own()
             .series
@@ -82,8 +79,9 @@ impl ZoneVersionExchange {
             .map_or(0, |(_, number)| *number)
     }
 
-    /// Takes the number that follows from the id. Of two members with one number, that with the
-    /// higher id moves to a free one, and stays there: the other may only be cut off.
+    /// Chooses this member's serial series from its id. If two members collide, the one with the
+    /// higher id moves to a free series and keeps it even when the other disappears, since that may
+    /// only be a partition.
     pub(crate) fn choose_serial_series(&self, me: &MemberId, members: &[&MemberId]) {
         let mut own = self.lock_own();
         let chosen = own.series.take().filter(|(id, _)| id == me);
@@ -96,26 +94,26 @@ impl ZoneVersionExchange {
         own.series = Some((me.clone(), free.unwrap_or(number)));
     }
 
-    /// What others tell from now on, each with the name of the member. A version is told again and again, so that nothing
-    /// is lost for good if some are missed.
+    /// Subscribes to the zone versions that other members announce, each with the member's name.
+    /// Versions are announced periodically, so a missed one arrives again later.
     pub fn subscribe(&self) -> broadcast::Receiver<(Arc<str>, ZoneVersion)> {
         self.0.received.subscribe()
     }
 
-    /// Passes on what another member has told.
+    /// Forwards versions received from another member to the subscribers.
     pub(crate) fn on_versions(&self, versions: Vec<(Arc<str>, ZoneVersion)>) {
         for version in versions {
-            // Without zones nobody listens.
+            // There are no subscribers if no zones are served.
             let _ = self.0.received.send(version);
         }
     }
 
-    /// Waits until there is something new to tell.
+    /// Waits until there is a new version to announce.
     pub(crate) async fn changed(&self) {
         self.0.changed.notified().await;
     }
 
-    /// What has not been told yet, a part of it if that is much.
+    /// Removes and returns up to `VERSIONS_PER_MESSAGE` versions that have not been announced yet.
     pub(crate) fn take_unannounced(&self) -> Vec<ZoneVersion> {
         let mut own = self.lock_own();
         let zones = (0..VERSIONS_PER_MESSAGE).map_while(|_| own.unannounced.pop_first());
@@ -123,7 +121,7 @@ impl ZoneVersionExchange {
         own.versions_of(zones)
     }
 
-    /// What is told again: each time the zones behind those of the last time.
+    /// Returns the next page of zone versions to announce again.
     pub(crate) fn next_page(&self) -> Vec<ZoneVersion> {
         let mut own = self.lock_own();
         let start = own.cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
@@ -139,7 +137,6 @@ impl ZoneVersionExchange {
         own.versions_of(zones)
     }
 
-    /// What this member has to tell, locked.
     fn lock_own(&self) -> MutexGuard<'_, LocalZoneVersions> {
         self.0.own.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -155,10 +152,7 @@ impl Default for ZoneVersionExchange {
     }
 }
 
-// === impl Own ===
-
 impl LocalZoneVersions {
-    /// The versions of some zones.
     fn versions_of(&self, zones: Vec<Name>) -> Vec<ZoneVersion> {
         let versions = zones.into_iter().filter_map(|zone| {
             let (serial, content) = *self.versions.get(&zone)?;
@@ -172,22 +166,21 @@ impl LocalZoneVersions {
     }
 }
 
-/// The number that follows from an id, alike at all members.
+/// Derives a member's default serial series from its id. Every member computes the same result.
 fn default_series(id: &MemberId) -> u64 {
     let octets = id.as_str().bytes().map(u64::from);
     octets.fold(0, |sum, octet| (sum * 37 + octet) % SERIES_COUNT)
 }
 
-/// How many series of serials a zone has.
+/// The number of serial series that members can choose from.
 const SERIES_COUNT: u64 = 64;
 
-/// Zones whose versions are told.
+/// Maximum number of zones whose versions are announced.
 const MAX_ZONES: usize = 10_000;
 
-/// Versions that are told at once.
 const VERSIONS_PER_MESSAGE: usize = 100;
 
-/// Versions that may wait to be taken.
+/// Capacity of the channel for received versions.
 const MAX_RECEIVED: usize = 1_024;
 
 #[cfg(test)]

@@ -1,18 +1,17 @@
-//! Messages between members.
+//! The wire format of messages between members.
 //!
-//! An octet with the protocol's version, one with the kind, then fields one
-//! after the other: numbers as varints (seven bits an octet, least significant
-//! first, in the fewest octets that do), texts and lists behind their length,
-//! names uncompressed. A message has one encoding, and what follows its end is
-//! an error.
+//! A message is one octet for the protocol version, one for the kind, and then its fields in order.
+//! Numbers are varints (seven bits per octet, least significant first, shortest form only), strings
+//! and lists are prefixed with their length, and names are uncompressed. Each message has exactly
+//! one encoding, and trailing octets are an error.
 //!
-//! Kinds above [`kind::RESTARTED`] have the length of their fields before them.
-//! Who does not know such a kind passes over it, and reads the message that
-//! follows it, if there is one. Members of the first release know none: such a
-//! kind is sent only to who says that it understands it (see [`crate::features`]).
+//! Kinds above [`kind::RESTARTED`] are prefixed with the length of their fields. A receiver that
+//! does not know such a kind skips it and reads the next message, if there is one. Members of the
+//! first release know none of these kinds, so they are sent only to members that advertise support
+//! (see [`crate::features`]).
 //!
-//! Reading is total: no octets make it panic, and nothing is
-//! allocated that the octets at hand could not fill.
+//! Decoding never panics on any input, and never allocates more than the remaining octets could
+//! fill.
 
 use std::sync::Arc;
 
@@ -35,284 +34,256 @@ pub(crate) use write::DeltaPacker;
 pub(crate) use write::DigestBuilder;
 pub(crate) use write::snapshot;
 
-/// Version of the protocol. Another version is another cluster.
+/// The protocol version. Members with different versions cannot form a cluster.
 pub(crate) const PROTOCOL: u8 = 1;
 
-/// Longest description of a source, in octets.
+/// Maximum length of a source's description, in octets.
 pub(crate) const MAX_ORIGIN: usize = 200;
 
-/// Highest epoch that can be told.
+/// The highest epoch that a message may carry.
 pub(crate) const MAX_EPOCH: u64 = 1 << 48;
 
-/// Highest version that can be told.
+/// The highest version that a message may carry.
 pub(crate) const MAX_VERSION: u64 = 1 << 62;
 
-/// So many records can one message have, whatever the rules say.
+/// Hard limit on the records in one message, regardless of the configured limits.
 pub(crate) const MAX_ROWS: usize = 1 << 18;
 
-/// So many members can one digest speak of.
+/// Maximum number of members that one digest can list.
 pub(crate) const MAX_ENTRIES: usize = 1_024;
 
-/// A message.
+/// A message of the cluster protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// What changed.
+    /// Incremental changes to a member's record set.
     Delta(Delta),
-    /// Who has what.
+    /// The versions of the record sets that the sender holds.
     Digest(Digest),
-    /// Asks for a set.
+    /// A request for a member's record set.
     Pull(PullRequest),
-    /// A set.
+    /// A member's complete record set.
     Snapshot(SetSnapshot),
-    /// A member goes.
+    /// A notice that a member is leaving.
     Bye(LeaveNotice),
-    /// A member took the place of one that is no more.
+    /// A notice that a member has replaced an earlier instance of itself.
     Restarted(RestartNotice),
-    /// Which versions of zones a member has.
+    /// The zone versions that a member serves.
     Zones(ZoneAnnouncement),
-    /// Asks for a statement.
+    /// A request for a member's desired set.
     DesiredSetRequest(DesiredSetRequest),
-    /// What a member wants published.
+    /// The records that a member wants published.
     DesiredSet(DesiredSet),
-    /// Which ballots a member has.
+    /// The ballot versions that the sender holds.
     Poll(BallotPoll),
-    /// What a member sees of the targets of pools.
+    /// A member's health votes on pool targets.
     Votes(BallotMessage),
 }
 
-/// Where a set is: the higher is the newer.
+/// The version of a member's record set. A higher value is newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SetVersion {
-    /// Epoch; moves on when the versions of an epoch cannot be trusted.
+    /// Incremented when the versions of the current epoch can no longer be trusted.
     pub(crate) epoch: u64,
-    /// Changes so far.
+    /// The number of changes so far.
     pub(crate) version: u64,
 }
 
-/// Changes of a set, one version each. Without any it says where the set is.
+/// A message with consecutive changes to a record set, one version per change. With no changes it
+/// only announces the current version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Delta {
-    /// The member whose set it is.
+    /// The member that owns the record set.
     pub(crate) owner: MemberId,
-    /// Epoch of the set.
     pub(crate) epoch: u64,
-    /// Version that the first change makes.
+    /// The version that the first change produces.
     pub(crate) first: u64,
-    /// The changes.
     pub(crate) ops: Vec<SetChange>,
 }
 
-/// One change of a set.
+/// One change to a member's record set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SetChange {
-    /// A source has these records from now on.
+    /// Replaces the records of the source with this key.
     Put(u64, SourceRecords),
-    /// A source has no records any more.
+    /// Removes the source with this key.
     Remove(u64),
-    /// The member's first sync is over.
+    /// Marks the member's initial sync as finished.
     Complete,
 }
 
-/// What a source asserts.
+/// The records of one source, with a description of that source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SourceRecords {
-    /// What the source is, for people.
+    /// A human-readable description of the source.
     pub(crate) origin: Arc<str>,
-    /// Its records: at least one.
+    /// The source's records; never empty.
     pub(crate) rows: Vec<RecordRow>,
 }
 
-/// Which sets a member has.
+/// An anti-entropy message that lists the versions of the record sets that the sender holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Digest {
-    /// The member.
     pub(crate) from: MemberId,
-    /// Whether it answers another digest, and is not to be answered itself.
+    /// Whether this digest replies to another one, in which case it gets no reply itself.
     pub(crate) reply: bool,
-    /// The sets, or some of them.
+    /// One entry per record set; the list may be partial.
     pub(crate) entries: Vec<DigestEntry>,
 }
 
-/// Where a set is, and how lively its owner.
+/// The version of one record set and its owner's heartbeat, as listed in a digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DigestEntry {
-    /// The member whose set it is.
+    /// The member that owns the record set.
     pub(crate) owner: MemberId,
-    /// Where the set is.
     pub(crate) stamp: SetVersion,
-    /// Highest heartbeat of the owner that was heard of.
+    /// The highest heartbeat of the owner that the sender has seen.
     pub(crate) beat: u64,
 }
 
-/// Asks for a set that is newer than the one at hand.
+/// A request for a newer version of a record set than the sender holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PullRequest {
-    /// Who asks.
     pub(crate) from: MemberId,
-    /// The member whose set is wanted.
+    /// The member whose record set is requested.
     pub(crate) owner: MemberId,
-    /// What is at hand.
+    /// The version that the sender already holds.
     pub(crate) have: SetVersion,
 }
 
-/// A whole set.
+/// A message with the complete record set of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SetSnapshot {
-    /// The member whose set it is.
+    /// The member that owns the record set.
     pub(crate) owner: MemberId,
-    /// Where the set is.
     pub(crate) stamp: SetVersion,
-    /// Whether the member's first sync is over.
+    /// Whether the member's initial sync has finished.
     pub(crate) complete: bool,
-    /// The sources, by ascending number.
+    /// The sources, in ascending order of their keys.
     pub(crate) entries: Vec<(u64, SourceRecords)>,
 }
 
-/// A member goes: nothing of it counts from now on.
+/// A notice that a member is leaving. Later messages from that member are ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LeaveNotice {
-    /// The member.
     pub(crate) owner: MemberId,
-    /// Where its set was.
+    /// The last version of the member's record set.
     pub(crate) stamp: SetVersion,
-    /// How long its records are kept.
+    /// The time for which the member's records are still served, in milliseconds.
     pub(crate) hold_ms: u64,
 }
 
-/// A member says that it has the name and the address of another, which
-/// therefore is no more.
+/// A notice that a member has taken over the name and address of an earlier one, which is therefore
+/// dead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RestartNotice {
-    /// The member.
     pub(crate) owner: MemberId,
-    /// The one that is no more.
+    /// The member that was replaced.
     pub(crate) former: MemberId,
 }
 
-/// Which versions of zones a member has, or some of them.
+/// A message with some or all of the zone versions that a member serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ZoneAnnouncement {
-    /// The member.
     pub(crate) from: MemberId,
-    /// The versions.
     pub(crate) versions: Vec<ZoneVersion>,
 }
 
-/// Asks a member for its statement, now and whenever it changes.
+/// A request to a member to send its desired set, now and after every change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DesiredSetRequest {
-    /// Who asks.
     pub(crate) from: MemberId,
-    /// The version that is at hand; 0 for none.
+    /// The version that the sender already holds, or 0 for none.
     pub(crate) have: u64,
 }
 
-/// All that a member has to say to publishers.
+/// A message with everything that publishers need from one member: its desired records and the jobs
+/// that it offers to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DesiredSet {
-    /// The member.
     pub(crate) from: MemberId,
-    /// The higher is the newer.
+    /// The version of this desired set. A higher value is newer.
     pub(crate) version: u64,
-    /// Whether this is all that its sources want.
+    /// Whether `wanted` covers all of the member's sources.
     pub(crate) is_complete: bool,
-    /// A member that it has seen fail, which one that started later cannot know.
+    /// A member that the sender has seen fail, which a member that started later could not know
+    /// about.
     pub(crate) missing: Option<MemberId>,
-    /// The jobs that it could do.
+    /// The publishing jobs that the sender can run.
     pub(crate) offers: JobOffers,
-    /// What its sources want. They are read as sources of another member.
+    /// The desired records of the sender's sources. They are decoded as remote sources.
     pub(crate) wanted: Arc<DesiredBySource>,
 }
 
-/// Confirms the ballot of a member, and asks for a newer one of the receiver.
+/// A message that confirms the sender's ballot, and requests the receiver's if there is a newer
+/// one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BallotPoll {
-    /// The member.
     pub(crate) from: MemberId,
-    /// The version of its ballot.
+    /// The version of the sender's ballot.
     pub(crate) version: u64,
-    /// The version that it has of the receiver's; 0 for none.
+    /// The version of the receiver's ballot that the sender holds, or 0 for none.
     pub(crate) have: u64,
 }
 
-/// The ballot of a member.
+/// A message with a member's ballot: its health votes on pool targets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BallotMessage {
-    /// The member.
     pub(crate) from: MemberId,
-    /// The higher is the newer.
+    /// The version of the ballot. A higher value is newer.
     pub(crate) version: u64,
-    /// The votes.
     pub(crate) ballot: HealthBallot,
 }
 
-// === impl Statement ===
-
 impl DesiredSet {
-    /// Returns whether any of its wishes has provider-specific properties.
+    /// Returns whether any desired record has provider-specific properties.
     fn has_properties(&self) -> bool {
         let mut records = self.wanted.values().flat_map(|records| records.iter());
         records.any(|record| record.provider_specific.is_some())
     }
 }
 
-/// The kinds, as they stand on the wire.
+/// The wire codes of the message kinds.
 mod kind {
-    /// [`Delta`](super::Delta).
     pub(super) const DELTA: u8 = 1;
-    /// [`Digest`](super::Digest).
     pub(super) const DIGEST: u8 = 2;
-    /// [`Pull`](super::Pull).
     pub(super) const PULL: u8 = 3;
-    /// [`Snapshot`](super::Snapshot).
     pub(super) const SNAPSHOT: u8 = 4;
-    /// [`Bye`](super::Bye).
     pub(super) const BYE: u8 = 5;
-    /// [`Restarted`](super::Restarted). The last without a length.
+    /// The last kind without a length prefix.
     pub(super) const RESTARTED: u8 = 6;
-    /// [`Zones`](super::Zones). Members say whether they understand it.
+    /// Sent only to members that advertise support, as are all higher kinds.
     pub(super) const ZONES: u8 = 7;
-    /// [`Inquiry`](super::Inquiry). The same goes for it.
     pub(super) const DESIRED_SET_REQUEST: u8 = 8;
-    /// [`Statement`](super::Statement). The same goes for it.
     pub(super) const DESIRED_SET: u8 = 9;
-    /// [`Poll`](super::Poll). The same goes for it.
     pub(super) const POLL: u8 = 10;
-    /// [`Votes`](super::Votes). The same goes for it.
     pub(super) const VOTES: u8 = 11;
-    /// A [`Statement`](super::Statement) in which each wish is followed by its provider-specific
-    /// properties, and at least one has some. It is sent only to members that announce the feature.
+    /// A `DesiredSet` in which each record is followed by its provider-specific properties, and at
+    /// least one has some. It is sent only to members that announce the feature.
     pub(super) const DESIRED_SET_WITH_PROPERTIES: u8 = 12;
 }
 
-/// The kinds of changes, as they stand on the wire.
+/// The wire codes of the `SetChange` variants.
 mod op {
-    /// [`Op::Put`](super::Op::Put).
     pub(super) const PUT: u8 = 1;
-    /// [`Op::Remove`](super::Op::Remove).
     pub(super) const REMOVE: u8 = 2;
-    /// [`Op::Complete`](super::Op::Complete).
     pub(super) const COMPLETE: u8 = 3;
 }
 
-// === impl Votes ===
-
 impl BallotMessage {
-    /// Octets of a vote: the digest, then 0 for down, 1 for up or 2 for unknown.
+    /// The encoded size of a vote: the target's digest, then 0 for down, 1 for up or 2 for unknown.
     pub(crate) const VOTE_SIZE: usize = 9;
 }
 
-// === impl Assertion ===
-
 impl SourceRecords {
-    /// Octets that it takes in a message, to within a few.
+    /// Estimates the encoded size of the source in octets. The estimate may be a few octets too
+    /// high.
     pub(crate) fn encoded_size(&self) -> usize {
         let rdata = |rdata: &Rdata| match rdata {
             Rdata::A(_) => 4,
             Rdata::Aaaa(_) => 16,
             Rdata::Cname(name) | Rdata::Ptr(name) => name.as_wire().len(),
         };
-        // With the type and the TTL.
+        // Includes the type and the TTL.
         let row = |row: &RecordRow| row.owner.as_wire().len() + 6 + rdata(&row.rdata);
         12 + self.origin.len() + self.rows.iter().map(row).sum::<usize>()
     }

@@ -1,4 +1,4 @@
-//! A stream of frames in a file.
+//! Writing of a dnstap frame stream to a file.
 
 use std::fs;
 use std::fs::File;
@@ -13,21 +13,17 @@ use std::path::PathBuf;
 
 use crate::frame::ControlFrame;
 
-/// A file that frames are appended to.
+/// A dnstap output file that frames are appended to.
 #[derive(Debug)]
 pub(crate) struct FrameFile {
-    /// Its name.
     path: PathBuf,
-    /// The file.
     file: File,
-    /// Where its last whole frame ends; `None` until it has been read.
+    /// The offset just past the last complete frame, or `None` until the file has been scanned.
     end: Option<u64>,
 }
 
-// === impl FrameFile ===
-
 impl FrameFile {
-    /// Opens a file, or makes it. One that holds anything else than dnstap is refused.
+    /// Opens or creates the file and locks it. Fails if it contains anything other than dnstap.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let file = File::options()
             .read(true)
@@ -58,7 +54,8 @@ impl FrameFile {
         })
     }
 
-    /// Appends frames. A file that was moved away or emptied, as logrotate does, begins anew.
+    /// Appends frames. If the file was moved away or truncated, as logrotate does, a new stream is
+    /// started.
     pub(crate) fn write(&mut self, frames: &[u8]) -> io::Result<()> {
         let is_moved = match fs::metadata(&self.path) {
             Ok(named) => named.ino() != self.file.metadata()?.ino(),
@@ -72,7 +69,7 @@ impl FrameFile {
             Some(end) if end <= length => end,
             _ => self.find_end(length)?,
         };
-        // Readers end at a STOP, and at half a frame.
+        // Remove a trailing STOP or partial frame, because readers would stop there.
         if end < length {
             self.file.set_len(end)?;
         }
@@ -90,7 +87,7 @@ impl FrameFile {
         Ok(())
     }
 
-    /// Where the last whole data frame ends.
+    /// Returns the offset just past the last complete data frame.
     fn find_end(&self, length: u64) -> io::Result<u64> {
         let mut end = ControlFrame::Start.encode().len() as u64;
         if length < end {
@@ -153,7 +150,7 @@ mod tests {
         assert_eq!(fs::read(&file).unwrap(), b"notes");
     }
 
-    /// A stream of so many frames that has not ended.
+    /// Builds an unterminated stream with the given number of data frames.
     fn stream(frames: usize) -> Vec<u8> {
         [ControlFrame::Start.encode(), FRAME.repeat(frames)].concat()
     }

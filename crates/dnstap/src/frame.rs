@@ -1,9 +1,10 @@
-//! Frame Streams: data behind its length, and control frames behind a length of zero.
+//! Frame Streams encoding: a data frame is prefixed by its length, and a control frame by a length
+//! of zero.
 
-/// The types of control frames.
+/// The type of a Frame Streams control frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ControlFrame {
-    /// The reader takes the content type.
+    /// The reader accepts the content type.
     Accept = 1,
     /// Data follows.
     Start = 2,
@@ -15,10 +16,8 @@ pub(crate) enum ControlFrame {
     Finish = 5,
 }
 
-// === impl Control ===
-
 impl ControlFrame {
-    /// The frame.
+    /// Encodes the control frame.
     pub(crate) fn encode(self) -> Vec<u8> {
         let mut payload = (self as u32).to_be_bytes().to_vec();
         if !matches!(self, Self::Stop | Self::Finish) {
@@ -31,7 +30,7 @@ impl ControlFrame {
     }
 }
 
-/// Appends octets behind their length.
+/// Appends octets with a 32-bit length prefix.
 pub(crate) fn append(out: &mut Vec<u8>, octets: &[u8]) {
     out.extend(
         u32::try_from(octets.len())
@@ -41,8 +40,8 @@ pub(crate) fn append(out: &mut Vec<u8>, octets: &[u8]) {
     out.extend(octets);
 }
 
-/// The one field that control frames have.
+/// The field type for the content type, the only field of control frames.
 const CONTENT_TYPE_FIELD: u32 = 1;
 
-/// What data frames hold.
+/// The content type of data frames.
 const CONTENT_TYPE: &[u8] = b"protobuf:dnstap.Dnstap";

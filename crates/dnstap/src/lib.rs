@@ -1,8 +1,9 @@
-//! Queries and responses for a collector, in dnstap format.
+//! Logging of queries and responses to a collector, in dnstap format.
 //!
-//! A [`Format`] encodes an [`Exchange`] as two Protocol Buffers messages, each in a frame of
-//! Frame Streams. An [`Output`] buffers frames, and a task writes them to its [`Destination`].
-//! No query waits for that: what the buffer has no room for is dropped, and counted.
+//! A [`DnstapEncoder`] encodes a [`ClientExchange`] as two Protocol Buffers messages, each in a
+//! Frame Streams frame. An [`DnstapOutput`] buffers the frames, and a task writes them to its
+//! [`DnstapDestination`]. Queries never wait for that: frames that do not fit into the buffer are
+//! dropped and counted.
 
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! The messages of `dnstap.proto`. They are only ever written, with three wire types: less
-//! code than a library for Protocol Buffers would need to declare them.
+//! Encoding of the messages in `dnstap.proto`. They are only written and use three wire types, so a
+//! hand-written encoder is less code than declaring them for a Protocol Buffers library.
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -7,39 +7,39 @@ use std::time::SystemTime;
 
 use crate::frame;
 
-/// What messages say beside the exchange.
+/// An encoder of dnstap messages, with the server metadata that each message carries.
 #[derive(Clone, Debug)]
 pub struct DnstapEncoder {
     /// Name of the server.
     pub identity: String,
-    /// Its version.
+    /// The server's version.
     pub version: String,
-    /// Any text; left out if it is empty.
+    /// Free-form text; omitted if empty.
     pub extra: String,
     /// Whether the DNS messages themselves are included.
     pub full: bool,
 }
 
-/// A query of a client, and its response.
+/// A client's query and its response, as logged by dnstap.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientExchange<'a> {
-    /// Who asked.
+    /// The client's address.
     pub client: SocketAddr,
-    /// Where.
+    /// The local address on which the query was received.
     pub local: SocketAddr,
-    /// How.
+    /// The transport that the client used.
     pub protocol: SocketProtocol,
-    /// The query.
+    /// The query in wire form.
     pub query: &'a [u8],
-    /// When it came.
+    /// The time at which the query arrived.
     pub query_time: SystemTime,
     /// The response; empty if there was none.
     pub response: &'a [u8],
-    /// When it went.
+    /// The time at which the response was sent.
     pub response_time: SystemTime,
 }
 
-/// `SocketProtocol`
+/// The client's transport, as `SocketProtocol` in `dnstap.proto`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketProtocol {
     /// UDP.
@@ -54,7 +54,7 @@ pub enum SocketProtocol {
     Quic = 7,
 }
 
-/// `Message.Type`
+/// The type of a dnstap message, as `Message.Type` in `dnstap.proto`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DnstapMessageType {
     /// `CLIENT_QUERY`
@@ -63,14 +63,12 @@ enum DnstapMessageType {
     Response = 6,
 }
 
-/// The fields of a message so far.
+/// A minimal Protocol Buffers encoder for the fields of one message.
 #[derive(Default)]
 struct ProtobufWriter(Vec<u8>);
 
-// === impl Format ===
-
 impl DnstapEncoder {
-    /// The frame of the query, and that of the response if there was one.
+    /// Encodes a frame for the query, and one for the response if there was one.
     pub fn encode(&self, exchange: &ClientExchange<'_>) -> Vec<u8> {
         let mut frames = Vec::new();
         let response = (!exchange.response.is_empty()).then_some(DnstapMessageType::Response);
@@ -87,7 +85,7 @@ impl DnstapEncoder {
         frames
     }
 
-    /// A `Message`.
+    /// Encodes the inner `Message` of `dnstap.proto`.
     fn message(&self, exchange: &ClientExchange<'_>, kind: DnstapMessageType) -> ProtobufWriter {
         let ClientExchange { client, local, .. } = exchange;
         let mut message = ProtobufWriter::default();
@@ -96,7 +94,7 @@ impl DnstapEncoder {
         message.number(3, exchange.protocol as u64);
         message.address(4, client.ip());
         message.number(6, client.port().into());
-        // A message has one family; behind a proxy the client may have another than we.
+        // A message has one address family, and behind a proxy the client's may differ from ours.
         if client.is_ipv4() == local.is_ipv4() {
             message.address(5, local.ip());
             message.number(7, local.port().into());
@@ -113,8 +111,6 @@ impl DnstapEncoder {
         message
     }
 }
-
-// === impl Fields ===
 
 impl ProtobufWriter {
     /// Appends a field of wire type `VARINT`.
@@ -150,7 +146,7 @@ impl ProtobufWriter {
         self.0.extend(time.subsec_nanos().to_le_bytes());
     }
 
-    /// Appends a number, seven bits an octet.
+    /// Appends a base-128 varint.
     fn varint(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.0.push((value & 0x7f) as u8 | 0x80);

@@ -1,4 +1,4 @@
-//! Frames on their way out: a bounded buffer, and the task that empties it.
+//! Buffered dnstap outputs: a bounded buffer for each destination, and the task that drains it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,79 +30,70 @@ use crate::problems::DNSTAP_FAILS;
 use crate::problems::dnstap_fails;
 use crate::socket::CollectorConnection;
 
-/// The outputs of a process: one for each destination, whatever blocks and reloads name it.
+/// The registry of the process's dnstap outputs. Server blocks and reloads that name the same
+/// destination share one output.
 #[derive(Debug)]
 pub struct DnstapOutputs {
-    /// Those in use, by name of their destination.
+    /// The outputs in use, by destination name.
     open: BTreeMap<String, Weak<DnstapOutput>>,
     /// `portolan_dnstap_dropped_total`
     dropped: IntCounter,
-    /// Where their tasks run.
     tasks: TaskTracker,
-    /// Ends them.
     stop: CancellationToken,
 }
 
-/// Takes frames for one destination. Its stream ends when it is dropped.
+/// A handle for queueing dnstap frames to one destination. Dropping it ends the stream.
 #[derive(Debug)]
 pub struct DnstapOutput {
-    /// What waits to be written.
     buffer: Arc<FrameBuffer>,
-    /// Ends the task.
+    /// Stops the writer task when dropped.
     _stop: DropGuard,
 }
 
-/// Where frames go.
+/// The socket or file that dnstap frames are written to.
 #[derive(Clone, Debug)]
 pub enum DnstapDestination {
-    /// To a collector.
+    /// A collector that listens on a socket.
     Socket(ServerEndpoint),
-    /// Into a file.
+    /// A file.
     File(PathBuf),
 }
 
-/// What waits to be written.
+/// The queue of frames between the query path and the writer task.
 #[derive(Debug)]
 struct FrameBuffer {
-    /// The frames.
     batch: Mutex<FrameBatch>,
-    /// Wakes the task.
+    /// Wakes the writer task when frames are added.
     filled: Notify,
-    /// Counts exchanges that are not written.
+    /// Counts the exchanges that were dropped.
     dropped: IntCounter,
 }
 
-/// Frames that are written together.
+/// Encoded frames that are written in one call.
 #[derive(Debug, Default)]
 struct FrameBatch {
-    /// Their octets.
     frames: Vec<u8>,
-    /// How many exchanges they tell of.
+    /// The number of exchanges in `frames`.
     exchanges: u64,
 }
 
-/// The task of an output.
+/// The task that writes buffered frames to one dnstap destination.
 struct DnstapWriter {
-    /// What logs call the destination.
+    /// The destination's name in logs.
     name: String,
-    /// What waits to be written.
     buffer: Arc<FrameBuffer>,
-    /// Whether the destination fails.
     is_failing: bool,
-    /// Holds the problem while it does.
+    /// Holds the problem while the destination is failing.
     reporter: ProblemReporter,
-    /// Ends it.
     stop: CancellationToken,
 }
 
-// === impl Outputs ===
-
 impl DnstapOutputs {
-    /// None yet.
+    /// Creates an empty registry.
     ///
     /// # Errors
     ///
-    /// If the metric is registered already.
+    /// Fails if the metric is already registered.
     pub fn new(
         registry: &Registry,
         tasks: &TaskTracker,
@@ -121,12 +112,13 @@ impl DnstapOutputs {
         })
     }
 
-    /// The output to the destination of this name. A file is opened at once, while the process
-    /// may still be root; a collector is waited for.
+    /// Returns the output for the destination `name`, starting it if needed. A file is opened
+    /// immediately, while the process may still be root; a collector is connected in the
+    /// background.
     ///
     /// # Errors
     ///
-    /// If the file cannot be opened.
+    /// Fails if the file cannot be opened.
     pub fn open(
         &mut self,
         name: &str,
@@ -164,10 +156,9 @@ impl DnstapOutputs {
     }
 }
 
-// === impl Output ===
-
 impl DnstapOutput {
-    /// Takes the frames of one exchange, unless more than `capacity` octets would wait then.
+    /// Queues the frames of one exchange. They are dropped if the buffer would exceed `capacity`
+    /// bytes.
     pub fn send(&self, frames: &[u8], capacity: usize) {
         let mut batch = self.buffer.lock();
         if batch.frames.len() + frames.len() > capacity {
@@ -180,19 +171,15 @@ impl DnstapOutput {
     }
 }
 
-// === impl Buffer ===
-
 impl FrameBuffer {
-    /// The frames. A panic elsewhere leaves them as good as they were.
+    /// Locks the batch, ignoring poisoning: a panic cannot leave it inconsistent.
     fn lock(&self) -> MutexGuard<'_, FrameBatch> {
         self.batch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl Writer ===
-
 impl DnstapWriter {
-    /// Writes to a file until told to stop.
+    /// Writes to a file until the task is cancelled.
     async fn run_file(mut self, mut file: FrameFile) {
         while let Some(FrameBatch { frames, exchanges }) = self.next().await {
             let Ok((written, back)) = spawn_blocking(move || (file.write(&frames), file)).await
@@ -204,11 +191,11 @@ impl DnstapWriter {
                 self.report(true, &error);
             }
         }
-        // Readers do without the STOP if they have to.
+        // Ignore errors, because readers cope with a missing STOP.
         drop(spawn_blocking(move || file.write(&ControlFrame::Stop.encode())).await);
     }
 
-    /// Writes to a collector until told to stop, and connects anew whenever it is gone.
+    /// Writes to a collector until the task is cancelled, reconnecting with backoff.
     async fn run_socket(mut self, address: ServerEndpoint) {
         let stop = self.stop.clone();
         let mut backoff = Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
@@ -231,7 +218,7 @@ impl DnstapWriter {
         }
     }
 
-    /// Writes to one connection.
+    /// Connects once and writes frames until an error occurs or the task is cancelled.
     async fn stream(&mut self, address: &ServerEndpoint) -> io::Result<()> {
         let mut collector = CollectorConnection::connect(address).await?;
         let mut settled = pin!(sleep(RECOVERY_DELAY));
@@ -246,7 +233,7 @@ impl DnstapWriter {
                 }
             };
             let Some(batch) = batch else {
-                // Some collectors hang up without a FINISH.
+                // Some collectors close the connection without a FINISH.
                 drop(collector.finish().await);
                 return Ok(());
             };
@@ -254,7 +241,8 @@ impl DnstapWriter {
         }
     }
 
-    /// The frames that wait; `None` once there are none and the task is to stop. Cancel safe.
+    /// Waits for the next batch. Returns `None` once the buffer is empty and the task is cancelled.
+    /// Cancel safe.
     async fn next(&self) -> Option<FrameBatch> {
         loop {
             let is_stopped = self.stop.is_cancelled();
@@ -271,7 +259,8 @@ impl DnstapWriter {
         }
     }
 
-    /// Notes what became of a batch.
+    /// Records the result of writing a batch: clears the problem on success, and counts the
+    /// exchanges as dropped on failure.
     fn record_write(&mut self, written: io::Result<()>, exchanges: u64) -> io::Result<()> {
         match written {
             Ok(()) => self.recovered(),
@@ -295,14 +284,14 @@ impl DnstapWriter {
     }
 }
 
-/// How long a connection has to last for the collector to count as working, if nothing is written.
+/// The time after which an idle connection is treated as working again.
 const RECOVERY_DELAY: Duration = Duration::from_secs(1);
 
-/// How long to wait after a collector has failed once.
+/// The delay before the first reconnect.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// How long after it has failed many times.
+/// The maximum delay between reconnects.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// How long a collector has for the last frames.
+/// The time allowed for sending the last frames at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);

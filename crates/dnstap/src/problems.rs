@@ -6,7 +6,7 @@ use portolan_problems::{Problem, ProblemKind};
 
 pub(crate) const DNSTAP_FAILS: ProblemKind = ProblemKind::warning("dnstap_fails");
 
-/// Frames cannot be written to a file or a collector.
+/// Describes a file or collector that frames cannot be written to.
 pub(crate) fn dnstap_fails(name: &str, is_file: bool, error: &io::Error) -> Problem {
     let remedy = match error.kind() {
         ErrorKind::PermissionDenied => "Let the server's user write to it.",

@@ -1,4 +1,4 @@
-//! A stream of frames to a collector, which accepts it first.
+//! A bidirectional Frame Streams connection to a dnstap collector.
 
 use std::io;
 use std::time::Duration;
@@ -11,13 +11,11 @@ use tokio::time::timeout;
 
 use crate::frame::ControlFrame;
 
-/// A connection to a collector.
+/// A Frame Streams connection to a dnstap collector.
 pub(crate) struct CollectorConnection(Box<dyn ByteStream>);
 
-// === impl Collector ===
-
 impl CollectorConnection {
-    /// Connects, and starts the stream.
+    /// Connects and performs the READY, ACCEPT, START handshake.
     pub(crate) async fn connect(address: &ServerEndpoint) -> io::Result<Self> {
         let mut collector = Self(address.connect().await?);
         collector.write(&ControlFrame::Ready.encode()).await?;
@@ -26,25 +24,24 @@ impl CollectorConnection {
         Ok(collector)
     }
 
-    /// Sends frames.
     pub(crate) async fn write(&mut self, frames: &[u8]) -> io::Result<()> {
         timeout(IO_TIMEOUT, self.0.write_all(frames)).await??;
         timeout(IO_TIMEOUT, self.0.flush()).await?
     }
 
-    /// Waits until the collector hangs up: it has nothing to say meanwhile. Cancel safe.
+    /// Waits until the collector closes the connection. It sends nothing during a stream, so any
+    /// read means the end. Cancel safe.
     pub(crate) async fn closed(&mut self) -> io::Error {
         drop(self.0.read(&mut [0]).await);
         io::Error::other("the collector has closed the connection")
     }
 
-    /// Ends the stream.
     pub(crate) async fn finish(mut self) -> io::Result<()> {
         self.write(&ControlFrame::Stop.encode()).await?;
         self.expect(ControlFrame::Finish).await
     }
 
-    /// Reads a control frame of one type.
+    /// Reads a control frame, and fails unless it has the given type.
     async fn expect(&mut self, control: ControlFrame) -> io::Result<()> {
         let wrong = || io::Error::other("the collector does not use the Frame Streams protocol");
         let (escape, length) = (self.0.read_u32().await?, self.0.read_u32().await?);
@@ -58,8 +55,8 @@ impl CollectorConnection {
     }
 }
 
-/// How long a collector may take to answer, or to take what it is sent.
+/// Timeout for the collector's handshake reply and for each write.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Most octets of a control frame.
+/// Maximum length of a control frame in bytes.
 const MAX_CONTROL: u32 = 512;

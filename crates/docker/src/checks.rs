@@ -1,5 +1,5 @@
-//! Health checks that labels ask for. Rows pass here on their way to the table, and those
-//! with an address that fails are marked as down.
+//! Health checks that container labels request. Rows pass through here on their way to the table,
+//! and those whose address fails its check are marked as down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,49 +20,45 @@ use crate::labels::LabelCheck;
 use crate::probe_policy::{ProbeRefusal, permit};
 use crate::problems::{self, CHECK_SKIPPED, NO_CONTAINER_ADDRESS, PLUGIN, TARGET_DOWN};
 
-/// The checks of the containers of one engine.
+/// The health checks of the containers of one Docker engine.
 pub(crate) struct ContainerChecks {
-    /// Sends probes, and tells when their results change.
+    /// The prober, with a signal for changes of its results.
     prober: Option<(HealthProber, watch::Receiver<()>)>,
-    /// Takes the checks that fail.
+    /// Publishes the checks that currently fail.
     failing: watch::Sender<Vec<FailingCheck>>,
     /// The containers that have a check.
     containers: BTreeMap<RecordSource, CheckedContainer>,
-    /// The containers whose names wait for the public address, with their own names.
+    /// The containers whose DNS names wait for the public address, with their container names.
     placeholders: BTreeMap<(RecordSource, LayerId), Arc<str>>,
     reporter: ProblemReporter,
 }
 
-/// A container with a check.
+/// A container that has a health check, with its rows and probed addresses.
 #[derive(Default)]
 struct CheckedContainer {
-    /// Its name, fit for a log.
+    /// The container's name, escaped for logging.
     name: String,
-    /// The check. That of a service may change.
+    /// The check from the labels. A service's check may change.
     label: Option<LabelCheck>,
-    /// Its rows in each layer, without marks.
+    /// The container's rows in each layer, before any are marked as down.
     layers: Vec<SourceChange>,
-    /// The addresses that these have.
+    /// The distinct addresses in these rows.
     targets: Vec<CheckedAddress>,
 }
 
-/// An address of a container.
+/// An address of a container, with its probe and health.
 struct CheckedAddress {
-    /// The address.
     address: IpAddr,
-    /// Its probe, unless it may not be probed.
+    /// The probe, or the reason why the address is not probed.
     probe: Result<Arc<HealthProbe>, ProbeRefusal>,
-    /// Whether its rows are marked.
+    /// Whether the rows with this address are marked as down.
     is_down: bool,
 }
 
-/// Most addresses that are probed for one engine.
+/// The maximum number of addresses that are probed for one engine.
 const MAX_PROBES: usize = 1_024;
 
-// === impl Checks ===
-
 impl ContainerChecks {
-    /// None yet.
     pub(crate) fn new(config: &DockerConfig) -> Self {
         Self {
             prober: config
@@ -76,7 +72,7 @@ impl ContainerChecks {
         }
     }
 
-    /// Starts and ends probes as changes ask for, and marks their rows.
+    /// Starts and stops probes to match `changes`, and marks the rows whose addresses are down.
     pub(crate) fn apply(&mut self, changes: &mut [SourceChange], inventory: &ContainerInventory) {
         let mut interfaces: Option<Vec<IpAddr>> = None;
 
@@ -119,7 +115,7 @@ impl ContainerChecks {
         self.report_placeholders();
     }
 
-    /// Waits for results, and gives the changes that follow from them. Cancel safe.
+    /// Waits for new probe results, and returns the resulting changes. Cancel safe.
     pub(crate) async fn changed(&mut self) -> Vec<SourceChange> {
         match &mut self.prober {
             Some((_, results)) if !self.containers.is_empty() => drop(results.changed().await),
@@ -140,7 +136,7 @@ impl ContainerChecks {
         changes
     }
 
-    /// Tells which checks fail.
+    /// Publishes the failing checks, and raises or clears their problems.
     fn publish_failing(&self) {
         let mut failing = Vec::new();
         for (source, checked) in &self.containers {
@@ -180,10 +176,9 @@ impl ContainerChecks {
     }
 }
 
-// === impl Checked ===
-
 impl CheckedContainer {
-    /// Takes the rows of one layer, and has `room` addresses probed at most.
+    /// Replaces the rows of one layer and updates the targets, probing at most `max_probes`
+    /// addresses.
     fn update_layer(
         &mut self,
         change: &SourceChange,
@@ -279,7 +274,7 @@ impl CheckedContainer {
             .map(|row| &row.owner)
     }
 
-    /// Looks at the probes. Says whether an address has gone down or come back.
+    /// Reads the probe results, and returns whether any address has gone down or recovered.
     fn refresh_health(&mut self) -> bool {
         let (container, mut has_changed) = (&self.name, false);
         for CheckedAddress {
@@ -316,7 +311,7 @@ impl CheckedContainer {
     }
 }
 
-/// The address of a row of a container that runs.
+/// Returns the address of an A or AAAA row, unless it is a standby row.
 fn address_of(row: &RecordRow) -> Option<IpAddr> {
     match row.rdata {
         _ if row.is_standby() => None,

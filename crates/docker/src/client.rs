@@ -1,8 +1,7 @@
-//! The questions that a Docker Engine is asked, all of them `GET`s: `/_ping`
-//! and `/version`, `/events`, `/containers/json`, `/containers/{id}/json`, and
-//! with `swarm` also `/services`, `/tasks` and `/nodes`.
-//! All but the first have the version of the API before them. A read-only
-//! socket proxy lets them pass.
+//! A client for the Docker Engine API. It sends only `GET` requests, which a read-only socket proxy
+//! allows: `/_ping`, `/version`, `/events`, `/containers/json`, `/containers/{id}/json`, and with
+//! `swarm` also `/services`, `/tasks` and `/nodes`. All paths except `/_ping` are prefixed with the
+//! API version.
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -37,36 +36,33 @@ use crate::swarm;
 use crate::swarm::SwarmService;
 use crate::version::VersionPrefix;
 
-/// How long an engine may take to say that it is there. Long, because one that
-/// is starting accepts connections before it answers.
+/// Timeout of `/_ping`. It is long because a starting engine accepts connections before it
+/// responds.
 const PING_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a list may take.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long an inspection may take.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the question for the version may take; the answer is for people.
+/// Timeout of `/version`. It is short because the version is only informational.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long the words of a refusal may take; its status says enough.
+/// Timeout for reading the body of an error response. The status code alone is enough to go on.
 const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The state of a container that is about to be started again. Podman has no such state
-/// and refuses its name.
+/// The state of a container that is about to be restarted. Podman has no such state and rejects it
+/// in a filter.
 const RESTARTING: &str = "restarting";
 
-/// The state of a container whose process has ended.
 const EXITED: &str = "exited";
 
-/// All containers, stopped ones among them.
 const LIST_ALL: &str = "/containers/json?all=1";
 
-/// The tasks that are meant to run: `filters` is `{"desired-state":["running"]}`.
+/// The path that lists the Swarm tasks that should be running: `filters` is
+/// `{"desired-state":["running"]}`.
 const TASKS: &str = "/tasks?filters=%7B%22desired-state%22%3A%5B%22running%22%5D%7D";
 
-/// The events of containers that matter, in the words of Docker and Podman.
+/// The container events to subscribe to, under their Docker and Podman names.
 const EVENTS: [&str; 11] = [
     "start",
     "restart",
@@ -81,40 +77,37 @@ const EVENTS: [&str; 11] = [
     "health_status",
 ];
 
-/// How often a question is asked with another beginning of its path.
+/// Maximum number of attempts per request, each with a different API version prefix.
 const MAX_ATTEMPTS: usize = 3;
 
-/// How many containers are followed when each shares the network of the next.
+/// Maximum length of a chain of containers that is followed when each shares the network of the
+/// next.
 const MAX_SHARING_DEPTH: usize = 4;
 
-/// Longest answer, in octets: the list of a hundred thousand containers.
+/// Maximum size of a response in octets, enough for a list of 100,000 containers.
 const MAX_RESPONSE_SIZE: usize = 256 << 20;
 
-/// Longest answer that says no, in octets.
+/// Maximum size of an error response in octets.
 const MAX_ERROR_BODY_SIZE: usize = 1 << 20;
 
-/// Longest complaint that is kept, in characters.
 const MAX_ERROR_MESSAGE_CHARS: usize = 300;
 
-/// A client of one engine, for one connection.
+/// An API client for one connection to a Docker Engine.
 #[derive(Clone)]
 pub(crate) struct EngineClient {
-    /// Carries requests and answers.
     http: HttpClient,
-    /// What stands before the engine's paths, as far as it is known.
+    /// The API version prefix of request paths, as negotiated so far.
     prefix: Arc<Mutex<VersionPrefix>>,
-    /// Rung when the answer to `/events` begins.
+    /// Notified when the response to `/events` begins.
     subscribed: Arc<Notify>,
 }
 
-// === impl Client ===
-
 impl EngineClient {
-    /// Prepares a client; nothing is sent yet.
+    /// Creates a client without sending anything.
     ///
     /// # Errors
     ///
-    /// If TLS certificates cannot be read.
+    /// Fails if the TLS certificates cannot be read.
     pub(crate) fn new(
         endpoint: &EngineEndpoint,
         tracker: &TaskTracker,
@@ -127,8 +120,8 @@ impl EngineClient {
         })
     }
 
-    /// Asks whether the engine answers, and which version of the API it
-    /// speaks. A proxy that does not let the question pass is an answer, too.
+    /// Checks that the engine responds, and learns its API version. A 403 or 404 from a proxy that
+    /// blocks `/_ping` counts as success.
     pub(crate) async fn ping(&self) -> Result<(), EngineError> {
         let answer = timeout(PING_TIMEOUT, self.send("/_ping")).await;
         let answer = answer.map_err(|_| EngineError::Timeout)??;
@@ -142,25 +135,24 @@ impl EngineClient {
         }
     }
 
-    /// The engine's version, if it tells.
+    /// Returns the engine's version, or `None` if the request fails.
     pub(crate) async fn version(&self) -> Option<String> {
-        /// What an engine says of itself.
+        /// The response to `/version`.
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
         struct VersionResponse {
-            /// Its version.
             version: Option<String>,
         }
         let prefix = self.prefix();
         let answer = timeout(VERSION_TIMEOUT, self.fetch("/version")).await;
-        // What a proxy does with this path says nothing of the others.
+        // Restore the prefix: a proxy may treat this path differently from the others.
         self.set_prefix(prefix);
         let version: VersionResponse = serde_json::from_slice(&answer.ok()?.ok()?).ok()?;
         version.version
     }
 
-    /// Subscribes to the events that `config` needs, from the time `since` on if it is
-    /// given. The subscription stands as soon as [`Client::subscribed`] rings.
+    /// Subscribes to the events that `config` needs, starting at the time `since` if given. The
+    /// subscription is established once [`EngineClient::subscribed`] is notified.
     pub(crate) fn events(
         &self,
         since: Option<&str>,
@@ -178,13 +170,13 @@ impl EngineClient {
         stream::once(subscribe).try_flatten()
     }
 
-    /// Rung when the answer to `/events` begins.
+    /// Returns the signal that is notified when the response to `/events` begins.
     pub(crate) fn subscribed(&self) -> Arc<Notify> {
         Arc::clone(&self.subscribed)
     }
 
-    /// The containers that run or are about to, and those that have stopped if they are
-    /// wanted.
+    /// Lists the running, paused and restarting containers, and also the stopped ones if
+    /// `with_stopped` is set.
     pub(crate) async fn list(&self, with_stopped: bool) -> Result<ContainerList, EngineError> {
         let exited = with_stopped.then_some(EXITED);
         let fetch = async {
@@ -201,7 +193,7 @@ impl EngineClient {
         )?)
     }
 
-    /// All containers, stopped ones among them.
+    /// Lists all containers, including stopped ones.
     pub(crate) async fn list_all(&self) -> Result<ContainerList, EngineError> {
         let answer = timeout(LIST_TIMEOUT, self.fetch(LIST_ALL)).await;
         Ok(ContainerList::new(
@@ -209,7 +201,7 @@ impl EngineClient {
         )?)
     }
 
-    /// The services of the swarm, with their tasks.
+    /// Lists the Swarm services with their tasks.
     pub(crate) async fn services(&self) -> Result<Vec<SwarmService>, EngineError> {
         let [mut services, mut tasks, mut nodes] = [const { Vec::new() }; 3];
         for (path, answer) in [
@@ -223,7 +215,7 @@ impl EngineClient {
         Ok(swarm::parse_services(&services, &tasks, &nodes)?)
     }
 
-    /// One container.
+    /// Inspects a container. Also returns the error if the request was refused or failed.
     pub(crate) async fn inspect(&self, id: &str) -> (InspectionResult, Option<EngineError>) {
         let found = timeout(INSPECT_TIMEOUT, self.inspect_with_shared_networks(id)).await;
         match found.unwrap_or(Err(EngineError::Timeout)) {
@@ -234,7 +226,8 @@ impl EngineClient {
         }
     }
 
-    /// One container, with the networks of the other one that it shares those of.
+    /// Inspects a container. If it shares the network of another container, takes the networks from
+    /// that one.
     async fn inspect_with_shared_networks(
         &self,
         id: &str,
@@ -252,7 +245,7 @@ impl EngineClient {
                     host = next;
                     (other.id, other.networks)
                 }
-                // This says that the other container is gone, not the one that was asked for.
+                // This 404 is about the other container, not the one being inspected.
                 Err(error) if error.status() == Some(404) => (name.into(), None),
                 Err(error) => return Err(error),
             };
@@ -261,14 +254,14 @@ impl EngineClient {
         Ok(observed)
     }
 
-    /// The whole answer to a question, as the engine wrote it.
+    /// Returns the raw response body of a request.
     async fn fetch(&self, target: &str) -> Result<Vec<u8>, EngineError> {
         let answer = self.get(target).await?;
         Ok(read_body(answer.into_body(), MAX_RESPONSE_SIZE).await?)
     }
 
-    /// Asks a question, with another version of the API before it, or none, if
-    /// that is what the engine or a proxy wants.
+    /// Sends a request, and retries with another API version prefix or none if the engine or a
+    /// proxy requires that.
     async fn get(&self, target: &str) -> Result<Response<Incoming>, EngineError> {
         let mut prefix = self.prefix();
         for _ in 1..MAX_ATTEMPTS {
@@ -281,7 +274,8 @@ impl EngineClient {
         self.get_with_prefix(prefix, target).await
     }
 
-    /// Asks a question with this before its path; keeps that if it is answered.
+    /// Sends a request with `prefix` before its path, and remembers the prefix if the request
+    /// succeeds.
     async fn get_with_prefix(
         &self,
         prefix: VersionPrefix,
@@ -295,18 +289,16 @@ impl EngineClient {
         Ok(answer)
     }
 
-    /// Sends a question, a path and what may follow it.
+    /// Sends a `GET` request for `target`, a path with an optional query string.
     async fn send(&self, target: &str) -> Result<Response<Incoming>, EngineError> {
         let request = Request::get(target).body(String::new());
         Ok(self.http.send(request.map_err(HttpError::from)?).await?)
     }
 
-    /// What stands before the engine's paths.
     fn prefix(&self) -> VersionPrefix {
         *self.prefix.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes what stands before the engine's paths.
     fn set_prefix(&self, prefix: VersionPrefix) {
         *self.prefix.lock().unwrap_or_else(PoisonError::into_inner) = prefix;
     }
@@ -320,8 +312,8 @@ fn is_container_name(text: &str) -> bool {
             .all(|it| it.is_ascii_alphanumeric() || b"_.-".contains(&it))
 }
 
-/// The path of the list of containers that run, paused ones among them, and those in the
-/// other states: `filters` is `{"status":["running","paused",...]}`.
+/// Builds the path that lists running and paused containers, plus those in the given states:
+/// `filters` is `{"status":["running","paused",...]}`.
 fn list_path(restarting: Option<&str>, exited: Option<&str>) -> String {
     let states = ["running", "paused"].into_iter();
     let states = states.chain(restarting).chain(exited);
@@ -329,7 +321,7 @@ fn list_path(restarting: Option<&str>, exited: Option<&str>) -> String {
     format!("/containers/json?filters=%7B%22status%22%3A{states}%7D")
 }
 
-/// The path of the events that a configuration needs: `filters` is
+/// Builds the path that subscribes to the events that `config` needs: `filters` is
 /// `{"type":["container",...],"event":["start",...]}`.
 fn subscription_path(config: &DockerConfig) -> String {
     let (mut types, mut events) = (vec!["container"], EVENTS.to_vec());
@@ -345,17 +337,16 @@ fn subscription_path(config: &DockerConfig) -> String {
     format!("/events?filters=%7B%22type%22%3A{types}%2C%22event%22%3A{events}%7D")
 }
 
-/// Words as a list in JSON, percent-encoded.
+/// Formats `words` as a percent-encoded JSON array.
 fn json_list(words: &[&str]) -> String {
     format!("%5B%22{}%22%5D", words.join("%22%2C%22"))
 }
 
-/// What an answer says that is none.
+/// Converts an unsuccessful response into an error with its status code and message.
 async fn error_from_response(answer: Response<Incoming>) -> EngineError {
-    /// How engines say it.
+    /// The JSON body of an engine's error response.
     #[derive(Deserialize)]
     struct ApiErrorBody {
-        /// In words.
         message: String,
     }
     let status = answer.status().as_u16();
@@ -409,7 +400,7 @@ mod tests {
             let (mut stream, _) = listener.accept().await.unwrap();
             let head = b"HTTP/1.1 500 Out of order\r\nContent-Length: 100\r\n\r\n";
             stream.write_all(head).await.unwrap();
-            // Until the client goes.
+            // Keep the connection open until the client closes it.
             let _ = stream.read_to_end(&mut Vec::new()).await;
         };
         let asked = timeout(2 * ERROR_BODY_TIMEOUT, client.ping());

@@ -5,12 +5,12 @@ use std::time::Instant;
 use std::time::SystemTime;
 use std::time::UNIX_EPOCH;
 
-/// The time, which tests can stop.
+/// Returns the current time from tokio's clock, which tests can pause.
 pub(crate) fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
-/// Waits for a point in time, for ever if there is none. Cancel safe.
+/// Sleeps until `at`, or forever if it is `None`. Cancel safe.
 pub(crate) async fn sleep_until(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at.into()).await,
@@ -18,7 +18,7 @@ pub(crate) async fn sleep_until(at: Option<Instant>) {
     }
 }
 
-/// The time on the clock.
+/// Returns the wall-clock time since the Unix epoch.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 pub(crate) fn unix_time() -> Duration {
     SystemTime::now()

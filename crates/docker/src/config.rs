@@ -1,4 +1,4 @@
-//! What a Docker source is told.
+//! The configuration of a Docker source.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,20 +17,20 @@ use crate::failing_check::FailingCheck;
 use crate::labels::LabelOptions;
 use crate::pattern::DerivedNames;
 
-/// Labels that carry names unless others are configured.
+/// The labels that carry host names by default.
 pub const DEFAULT_LABELS: [&str; 2] = ["coredns.host.name", "joyride.host.name"];
 
-/// TTL of records unless another is configured, in seconds.
+/// The default TTL of records, in seconds.
 pub const DEFAULT_TTL: u32 = 60;
 
-/// How long the records of a stopped container are kept: longer than a
-/// restart or a recreate takes.
+/// The default time for which a stopped container keeps its records: longer than a restart or a
+/// recreate takes.
 pub const DEFAULT_LINGER: Duration = Duration::from_secs(5);
 
-/// How many names one container may have.
+/// The default limit on names per container.
 pub const DEFAULT_MAX_NAMES: usize = 100;
 
-/// How often the container list is compared with what events said.
+/// The default interval at which the container list is fetched to correct for missed events.
 pub const DEFAULT_RECONCILE: Duration = Duration::from_mins(1);
 
 /// Configuration of one Docker source: one engine, one layer.
@@ -40,72 +40,70 @@ pub struct DockerConfig {
     pub layer: LayerId,
     /// Cluster member, or engine, that the records are attributed to.
     pub member: Arc<str>,
-    /// The engine.
+    /// The address of the engine's API.
     pub endpoint: EngineEndpoint,
     /// Container labels that carry names, most important first.
     pub labels: Vec<String>,
-    /// Whether the rules of Traefik's routers, as container labels have them,
-    /// name containers as well.
+    /// Whether the Traefik router rules in container labels also provide names.
     pub traefik_labels: bool,
-    /// Prefixes of the labels that caddy-docker-proxy reads, whose sites name containers
-    /// as well.
+    /// The label prefixes of caddy-docker-proxy. The sites in those labels also provide names.
     pub caddy_labels: Vec<String>,
-    /// Whether the variables that nginx-proxy reads name containers as well.
+    /// Whether the environment variables of nginx-proxy also provide names.
     pub nginx_proxy: bool,
-    /// Names that patterns make, if there are patterns.
+    /// The patterns from which names are derived, if any are configured.
     pub derived: Option<DerivedNames>,
-    /// Containers that patterns and the labels of other tools name: those that
-    /// match one of these, or all.
+    /// Restricts names from patterns and from other tools' labels to containers that match one of
+    /// these selectors. Empty means all containers.
     pub only: Vec<LabelSelector>,
     /// The zones that names must be in. If there are none, only sensitive names are restricted.
     pub allowed_zones: Vec<Name>,
     /// Whether the labels of Swarm services are read as well.
     pub swarm: bool,
-    /// Where names point unless a container says otherwise: the addresses of
-    /// this host, which may change.
+    /// The current addresses of this host. Names point to them unless a container sets its own
+    /// target.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
-    /// Whether they are the public ones: then names exist before they are known.
+    /// Whether `host_ips` holds the public addresses. If so, names exist before the addresses are
+    /// known.
     pub host_is_public: bool,
-    /// Whether they are those of both families, of which one may not be known.
+    /// Whether `host_ips` holds the public addresses of both families, one of which may be unknown.
     pub host_is_wan: bool,
-    /// Whether names point to the container's own address instead, and in which
-    /// networks it is looked for, first one first; none for the one that is its way out.
+    /// If set, names point to the container's own address, looked up in these networks in order. An
+    /// empty list selects the network of the container's default route.
     pub own_networks: Option<Vec<String>>,
-    /// Counts the engines with names that point to this host. Engines may share it.
+    /// The number of engines with names that point to this host. Several engines may share the
+    /// counter.
     pub host_users: watch::Sender<usize>,
-    /// TTL of records unless a container says otherwise, in seconds.
+    /// The TTL of records in seconds, unless a container overrides it.
     pub ttl: u32,
-    /// How long the records of a stopped container are kept.
+    /// The time for which a stopped container keeps its records.
     pub linger: Duration,
-    /// Whether the records of a stopped container are kept after that as well, until it is
-    /// removed: a running one that has its names has them alone.
+    /// Whether a stopped container keeps its records after `linger`, until it is removed. A running
+    /// container with the same names takes precedence.
     pub keeps_stopped: bool,
-    /// Whether a container with a health check must pass it first.
+    /// Whether a container with a health check must be healthy before it is served.
     pub healthy_only: bool,
     /// The public address, which may change.
     pub public: watch::Receiver<PublicAddresses>,
-    /// Sends the probes that labels ask for.
+    /// The prober that runs the health checks requested by labels.
     pub prober: Option<HealthProber>,
-    /// Whether those may go to other hosts.
+    /// Whether health checks from labels may probe other hosts.
     pub checks_anywhere: bool,
-    /// Takes the checks that fail.
+    /// The channel that receives the list of failing health checks.
     pub failing: watch::Sender<Vec<FailingCheck>>,
     /// Whether addresses get PTR records.
     pub reverse: bool,
-    /// How many names one container may have.
+    /// The limit on names per container.
     pub max_names: usize,
-    /// How often the container list is compared with what events said.
+    /// The interval at which the container list is fetched to correct for missed events.
     pub reconcile: Duration,
-    /// Takes what other servers are to be told, if they are told names.
+    /// The destination of the desired records for `publish`, or `None` if nothing is published.
     pub desired: Option<DesiredState>,
-    /// Whether names are noted there that no label asks to publish.
+    /// Whether names become desired records even if no label requests publishing.
     pub desires_all_names: bool,
 }
 
-// === impl Config ===
-
 impl DockerConfig {
-    /// A configuration with the defaults, and addresses that do not change.
+    /// Creates a configuration with default settings and fixed host addresses.
     pub fn new(
         layer: LayerId,
         member: Arc<str>,
@@ -145,7 +143,8 @@ impl DockerConfig {
         }
     }
 
-    /// What counts for services. Patterns and variables name their tasks, as containers.
+    /// Returns the configuration that applies to Swarm services. Patterns and environment variables
+    /// are off, because they apply to a service's task containers instead.
     pub(crate) fn for_services(&self) -> Self {
         Self {
             derived: None,
@@ -154,7 +153,7 @@ impl DockerConfig {
         }
     }
 
-    /// Whether names come from what only an inspection tells.
+    /// Returns whether names depend on details that only an inspection provides.
     pub(crate) fn needs_details(&self) -> bool {
         self.nginx_proxy
             || self
@@ -163,17 +162,17 @@ impl DockerConfig {
                 .is_some_and(DerivedNames::needs_details)
     }
 
-    /// Whether names come from what a container is called in its networks.
+    /// Returns whether names are derived from a container's network aliases.
     pub(crate) fn has_aliases(&self) -> bool {
         self.derived.as_ref().is_some_and(DerivedNames::has_aliases)
     }
 
-    /// Whether it matters at once which networks a container is in.
+    /// Returns whether network connect and disconnect events must be followed.
     pub(crate) fn follows_networks(&self) -> bool {
         self.own_networks.is_some() || self.has_aliases()
     }
 
-    /// Which labels names come from.
+    /// Returns the settings that select which labels provide names.
     pub(crate) fn label_options(&self) -> LabelOptions<'_> {
         LabelOptions {
             keys: &self.labels,

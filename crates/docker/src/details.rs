@@ -1,30 +1,28 @@
-//! What only an inspection tells of a container: the variables that nginx-proxy reads, and
-//! the names that it has for itself and in its networks.
+//! Container details that only an inspection provides: the environment variables of nginx-proxy,
+//! the host name and the network aliases.
 
 use crate::variables::NginxProxyVariables;
 
-/// How many aliases of a container are kept.
+/// Maximum number of aliases kept per container.
 const MAX_ALIASES: usize = 1_000;
 
-/// How much of a name is kept, in octets: a longer one is none, and its beginning says so
-/// (RFC 1035 §2.3.4).
+/// Names are truncated to this many octets, which is enough to show that an overlong name is
+/// invalid (RFC 1035 §2.3.4).
 const MAX_NAME_LEN: usize = 256;
 
-/// What only an inspection tells of a container.
+/// The container details that only an inspection provides.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContainerDetails {
-    /// Its variables, as far as they matter.
+    /// The relevant environment variables.
     pub(crate) variables: NginxProxyVariables,
-    /// The name that it has for itself, unless that is its id.
+    /// The container's host name, or `None` if it is empty or just the short ID.
     pub(crate) hostname: Option<String>,
-    /// The names that it has in its networks, sorted, without its id.
+    /// The container's network aliases, sorted and without its short ID.
     pub(crate) aliases: Vec<String>,
 }
 
-// === impl Details ===
-
 impl ContainerDetails {
-    /// Takes over what an inspection of the container `id` says.
+    /// Builds the details from an inspection of the container `id`.
     pub(crate) fn new(
         id: &str,
         variables: NginxProxyVariables,
@@ -50,14 +48,13 @@ impl ContainerDetails {
     }
 }
 
-/// The part of a name that is kept.
 fn truncate_name(mut name: String) -> String {
     name.truncate(name.floor_char_boundary(MAX_NAME_LEN));
     name.shrink_to_fit();
     name
 }
 
-/// How many digits of its id an engine gives a container as its name.
+/// The number of ID digits that an engine uses as a container's default host name.
 const SHORT_ID_LEN: usize = 12;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Where a Docker Engine listens.
+//! The address of a Docker Engine's API.
 
 use std::fmt;
 use std::path::Path;
@@ -17,7 +17,7 @@ const PLAIN_PORT: u16 = 2375;
 /// Port of the Docker API over TLS.
 const TLS_PORT: u16 = 2376;
 
-/// Where a Docker Engine listens.
+/// The address of a Docker Engine's API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineEndpoint {
     /// A Unix socket.
@@ -34,33 +34,31 @@ pub enum EngineEndpoint {
     },
 }
 
-/// Why a text names no Docker Engine.
+/// An error from parsing a Docker endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EndpointError {
-    /// The scheme is none that we speak.
+    /// The URL scheme is not supported.
     #[error("unsupported scheme in {0:?}: use unix://, tcp://, http:// or https://")]
     UnsupportedScheme(String),
-    /// There is a host and a port, and nothing before them.
+    /// The text is a host and port without a scheme.
     #[error("{0:?} has no scheme: write tcp://{0}")]
     MissingScheme(String),
     /// The socket's path is missing or relative.
     #[error("{0:?} needs an absolute path, as in unix:///var/run/docker.sock")]
     BadPath(String),
-    /// Host or port cannot be read.
+    /// The host or port is invalid.
     #[error("{0:?} needs a host and a port, as in tcp://docker.example.org:2375")]
     BadAuthority(String),
-    /// TLS is asked for without saying where the certificates are.
+    /// TLS is requested without a certificate directory.
     #[error("TLS to {0:?} needs DOCKER_CERT_PATH, a directory with ca.pem, cert.pem and key.pem")]
     MissingCertPath(String),
 }
 
-// === impl Endpoint ===
-
 impl EngineEndpoint {
-    /// Reads an endpoint as `docker_socket` and `DOCKER_HOST` write it:
-    /// `unix:///path`, `/path`, `tcp://host:port`, `http://host:port` or
-    /// `https://host:port`, the last with certificates from `cert_path`.
+    /// Parses an endpoint in the syntax of `docker_socket` and `DOCKER_HOST`: `unix:///path`,
+    /// `/path`, `tcp://host:port`, `http://host:port` or `https://host:port`, the last with
+    /// certificates from `cert_path`.
     ///
     /// # Errors
     ///
@@ -88,10 +86,9 @@ impl EngineEndpoint {
         }
     }
 
-    /// Reads the environment of the Docker client: the values of
-    /// `DOCKER_HOST`, `DOCKER_TLS_VERIFY` and `DOCKER_CERT_PATH`. There is no
-    /// endpoint without a host. A `tcp` host is spoken to over TLS as soon as
-    /// one of the other two says so; the certificate is verified in any case.
+    /// Builds an endpoint from the values of `DOCKER_HOST`, `DOCKER_TLS_VERIFY` and
+    /// `DOCKER_CERT_PATH`. Returns `None` if no host is set. A `tcp` host uses TLS if either of the
+    /// other two is set, and its certificate is then always verified.
     ///
     /// # Errors
     ///
@@ -118,8 +115,8 @@ impl EngineEndpoint {
         }
     }
 
-    /// The way to the engine. Certificates are read anew each time, so that
-    /// renewed ones are taken up.
+    /// Returns the address to connect to. Certificates are read on every call, so that renewed ones
+    /// take effect.
     pub(crate) fn address(&self) -> Result<ServerEndpoint, CertificateError> {
         Ok(match self {
             Self::Unix(path) => ServerEndpoint::Unix(path.clone()),
@@ -130,7 +127,7 @@ impl EngineEndpoint {
         })
     }
 
-    /// The socket's path, if it is one.
+    /// Returns the socket path if the endpoint is a Unix socket.
     pub(crate) fn socket_path(&self) -> Option<&Path> {
         match self {
             Self::Unix(path) => Some(path),
@@ -149,12 +146,12 @@ impl fmt::Display for EngineEndpoint {
     }
 }
 
-/// A value of the environment, where an empty one is none.
+/// Trims the value of an environment variable, and treats an empty one as unset.
 fn non_empty(value: Option<&str>) -> Option<&str> {
     value.map(str::trim).filter(|value| !value.is_empty())
 }
 
-/// A Unix socket by its absolute path.
+/// Parses the absolute path of a Unix socket.
 fn parse_unix_socket(url: &str, path: &str) -> Result<EngineEndpoint, EndpointError> {
     if path.len() < 2 || !path.starts_with('/') || path.contains('\0') {
         return Err(EndpointError::BadPath(url.to_owned()));
@@ -162,7 +159,7 @@ fn parse_unix_socket(url: &str, path: &str) -> Result<EngineEndpoint, EndpointEr
     Ok(EngineEndpoint::Unix(PathBuf::from(path)))
 }
 
-/// A host, perhaps with a port and a final slash.
+/// Parses a host with an optional port and trailing slash.
 fn parse_host_port(url: &str, text: &str, default_port: u16) -> Result<HostPort, EndpointError> {
     HostPort::parse(text.strip_suffix('/').unwrap_or(text), default_port)
         .ok_or_else(|| EndpointError::BadAuthority(url.to_owned()))

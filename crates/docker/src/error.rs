@@ -1,42 +1,37 @@
-//! Why an engine did not do what it was asked for.
+//! The error type of requests to a Docker Engine.
 
 use std::io;
 
 use portolan_transport::CertificateError;
 use portolan_transport::HttpError;
 
-/// Why an engine did not do what it was asked for.
+/// The failure of a request to a Docker Engine.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EngineError {
-    /// The certificates for TLS are of no use.
+    /// The TLS certificates cannot be loaded.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
-    /// There is no answer, or not all of it.
+    /// The response is missing or incomplete.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// There was no answer in time.
     #[error("the request timed out")]
     Timeout,
-    /// The engine ended the event stream.
     #[error("the event stream ended")]
     EndOfEvents,
-    /// The engine, or a proxy in front of it, says no.
+    /// The engine, or a proxy in front of it, returned an error status.
     #[error("HTTP status {status}: {message}")]
     Refused {
-        /// The status code.
         status: u16,
-        /// Why, in its own words.
+        /// The error message from the response body.
         message: String,
     },
-    /// The answer is not what was asked for.
+    /// The response is not the expected JSON.
     #[error("the answer cannot be read: {0}")]
     Json(#[from] serde_json::Error),
 }
 
-// === impl Error ===
-
 impl EngineError {
-    /// The kind of the I/O error, if it is one.
+    /// Returns the I/O error kind, or `None` for other errors.
     pub(crate) fn io_kind(&self) -> Option<io::ErrorKind> {
         match self {
             Self::Http(HttpError::Io(error)) => Some(error.kind()),
@@ -44,19 +39,19 @@ impl EngineError {
         }
     }
 
-    /// Whether the engine says that it is a worker, or in no swarm. A manager that is
-    /// starting begins with the same words.
+    /// Returns whether the engine reports that it is a Swarm worker or not in a swarm. A manager
+    /// that is still starting sends a similar message, which does not count.
     pub(crate) fn is_not_swarm_manager(&self) -> bool {
         matches!(self, Self::Refused { status: 503, message }
             if message.contains("not a swarm manager") && !message.contains("being prepared"))
     }
 
-    /// Whether a proxy does not let the request pass, or the engine has no such path.
+    /// Returns whether a proxy blocks the request (403) or the engine has no such path (404).
     pub(crate) fn is_blocked(&self) -> bool {
         matches!(self.status(), Some(403 | 404))
     }
 
-    /// The status code, if the engine or a proxy says no.
+    /// Returns the HTTP status code if the engine or a proxy returned an error status.
     pub(crate) fn status(&self) -> Option<u16> {
         match self {
             Self::Refused { status, .. } => Some(*status),

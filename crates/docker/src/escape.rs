@@ -1,12 +1,12 @@
-//! Other people's texts, made fit for a log.
+//! Escapes and truncates untrusted text for logging.
 
-/// How many characters of a bad text are shown.
+/// Maximum number of characters that are logged of a text.
 const MAX_LOGGED_CHARS: usize = 48;
 
-/// How many texts of a list are shown.
+/// Maximum number of list items that are logged.
 const MAX_LISTED: usize = 8;
 
-/// A text fit for a log: escaped and short.
+/// Escapes and truncates `text` for logging.
 pub(crate) fn escape_for_log(text: &str) -> String {
     let mut short: String = text
         .chars()
@@ -19,7 +19,7 @@ pub(crate) fn escape_for_log(text: &str) -> String {
     short
 }
 
-/// Texts fit for a log: the first ones, and how many more there are.
+/// Escapes and joins the first few texts for logging, followed by the number of omitted ones.
 pub(crate) fn escape_list_for_log<'a>(texts: impl Iterator<Item = &'a str>) -> String {
     let mut texts = texts.fuse();
     let first: Vec<String> = texts

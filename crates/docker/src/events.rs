@@ -1,4 +1,4 @@
-//! The answer to `/events`: one event a line, for as long as the engine runs.
+//! Parses the response to `/events`: an endless stream with one JSON event per line.
 
 use std::sync::Arc;
 
@@ -14,46 +14,42 @@ use crate::model::EventAction;
 use crate::model::Labels;
 use crate::model::strip_leading_slash;
 
-/// Longest event, in octets. It has all labels of a container.
+/// Maximum size of an event in octets. An event contains all labels of its container.
 const MAX_EVENT_SIZE: usize = 16 << 20;
 
-/// An event, as far as it matters. What an engine leaves out or has no value
-/// for is as good as nothing.
+/// The relevant fields of an event as the engine sends it. Missing and null values are both `None`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct EventJson {
-    /// What happened.
     #[serde(rename = "Action")]
     action: Option<String>,
-    /// To what kind of thing.
+    /// The type of object, such as `container` or `network`.
     #[serde(rename = "Type")]
     kind: Option<String>,
-    /// To which one.
     #[serde(rename = "Actor")]
     actor: Option<EventActor>,
-    /// What a health check says; Podman has it here.
+    /// The result of a health check. Only Podman reports it in this field.
     #[serde(rename = "HealthStatus")]
     health: Option<String>,
-    /// When, in seconds since 1970.
+    /// Unix time in seconds.
     time: Option<i64>,
-    /// When, in nanoseconds since 1970.
+    /// Unix time in nanoseconds.
     #[serde(rename = "timeNano")]
     time_nano: Option<i64>,
 }
 
-/// The container, or the network, of an event.
+/// The container or network that an event is about.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct EventActor {
-    /// Its id.
     #[serde(rename = "ID")]
     id: Option<String>,
-    /// Its labels and its name.
+    /// The object's labels and its name.
     #[serde(rename = "Attributes")]
     attributes: Option<Labels>,
 }
 
-/// The events about containers in the body of an answer, one after the other.
+/// Converts the response body of `/events` into a stream of events.
 pub(crate) fn event_stream(
     body: Incoming,
 ) -> impl Stream<Item = Result<ContainerEvent, EngineError>> {
@@ -70,7 +66,7 @@ pub(crate) fn event_stream(
     )
 }
 
-/// Reads an event; one without a container is none.
+/// Parses one line of the event stream. Returns `None` if it is blank or identifies no container.
 fn parse_line(line: &[u8]) -> Result<Option<ContainerEvent>, EngineError> {
     if line.trim_ascii().is_empty() {
         return Ok(None);
@@ -78,7 +74,7 @@ fn parse_line(line: &[u8]) -> Result<Option<ContainerEvent>, EngineError> {
     Ok(convert_event(serde_json::from_slice(line)?))
 }
 
-/// The event in our own words.
+/// Converts the engine's JSON into an event. Returns `None` if it identifies no container.
 fn convert_event(message: EventJson) -> Option<ContainerEvent> {
     let actor = message.actor?;
     let id = actor.id.filter(|id| !id.is_empty())?;

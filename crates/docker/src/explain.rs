@@ -1,8 +1,8 @@
-//! Which containers have a name, and which almost have it: for people who ask.
+//! Finds the containers that have a name or nearly have it, for `explain`.
 //!
-//! No container is kept for that. The engine is asked for all of its containers when somebody
-//! wants to know, and their labels are read as those of running ones are. Of services,
-//! the last list is kept, since a manager without a leader takes long to answer.
+//! No containers are stored for this. On demand, the engine is asked for all containers, and their
+//! labels are parsed like those of running ones. The last list of services is kept, because a Swarm
+//! manager without a leader is slow to respond.
 
 pub(crate) mod container_match;
 mod near_miss;
@@ -32,58 +32,52 @@ use crate::model::WorkloadKind;
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
 
-/// Tells people about the containers of one engine. Clones are the same.
+/// A handle for finding out why one engine's containers do or do not have a name. Clones share
+/// their state.
 #[derive(Clone, Debug)]
 pub struct DockerExplainer(Arc<ExplainerState>);
 
-/// What the clones share.
+/// The state that all clones of a `DockerExplainer` share.
 #[derive(Debug)]
 struct ExplainerState {
-    /// What is wanted of the engine.
     config: Arc<DockerConfig>,
-    /// Where connections belong.
     tracker: TaskTracker,
-    /// Ends them.
     cancel: CancellationToken,
-    /// The last list and when it came. One request at a time: whoever comes meanwhile waits
-    /// for the same.
+    /// The cached container list and its arrival time. The lock is held during a fetch, so
+    /// concurrent callers share one request.
     list: Mutex<Option<(Instant, Arc<ContainerList>)>>,
-    /// The services of the swarm, as they were listed last.
+    /// The latest list of Swarm services.
     services: watch::Receiver<Vec<SwarmService>>,
-    /// To the task that follows the engine.
+    /// The channel to the task that follows the engine.
     requests: mpsc::Sender<ExplainRequest>,
 }
 
-/// How long a list is good for.
+/// The time for which a container list is cached.
 const LIST_CACHE_TTL: Duration = Duration::from_secs(2);
 
-/// Questions that may wait for the task.
+/// The capacity of the request channel.
 const MAX_PENDING_REQUESTS: usize = 16;
 
 /// A request for something that only the inventory knows, with the channel for the reply.
 #[derive(Debug)]
 pub(crate) enum ExplainRequest {
-    /// How long the rows of the container with this id stay.
+    /// Requests the time until which the container with this ID keeps its rows.
     Lingers(Arc<str>, oneshot::Sender<Option<Instant>>),
-    /// Which containers and services are not allowed this name. A list cannot tell, because it
-    /// does not contain variables.
+    /// Requests the containers and services whose claim to this name was rejected. A list cannot
+    /// show that, because it lacks environment variables.
     Rejected(Name, oneshot::Sender<Vec<ContainerMatch>>),
 }
 
-/// The questions that wait for the task.
+/// The watcher task's end of the channels of a `DockerExplainer`.
 #[derive(Debug)]
 pub(crate) struct ExplainReceiver {
-    /// The questions.
     waiting: mpsc::Receiver<ExplainRequest>,
-    /// Takes the services that people may ask about.
+    /// Publishes the latest list of Swarm services to the explainer.
     pub(crate) services: watch::Sender<Vec<SwarmService>>,
 }
 
-// === impl Reasons ===
-
 impl DockerExplainer {
-    /// Tells about the containers of an engine. The task that follows it has to answer the
-    /// questions.
+    /// Creates an explainer, and the receiver whose requests the engine's task must answer.
     pub(crate) fn new(
         config: &Arc<DockerConfig>,
         tracker: &TaskTracker,
@@ -105,7 +99,8 @@ impl DockerExplainer {
         )
     }
 
-    /// The containers and services that have a name, or almost; `None` if the engine does not tell.
+    /// Returns the containers and services that have `name` or nearly have it. Returns `None` if
+    /// the engine does not respond.
     pub async fn find_matches(&self, name: &Name) -> Option<Vec<ContainerMatch>> {
         let list = self.list().await?;
         let mut left_out = self
@@ -140,12 +135,12 @@ impl DockerExplainer {
         Some(matches)
     }
 
-    /// The last of the labels that hold names, to show to a beginner.
+    /// Returns the last configured name label, for use in hints.
     pub fn label(&self) -> Option<&str> {
         self.0.config.labels.last().map(String::as_str)
     }
 
-    /// For how long the rows of a container stay that has lost its process.
+    /// Returns the remaining time for which a stopped container keeps its rows.
     pub async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
         let until = self.call(|reply_tx| ExplainRequest::Lingers(Arc::clone(id), reply_tx));
         Some(until.await??.saturating_duration_since(now()))
@@ -160,8 +155,8 @@ impl DockerExplainer {
         answer.await.ok()
     }
 
-    /// The container as a sign of names that are not read. Variables hold passwords, so
-    /// nothing is inspected for this.
+    /// Returns a hint if the container suggests a source of names that is not enabled. Inspects
+    /// nothing, because environment variables hold passwords.
     fn disabled_source_hint(&self, observed: &ObservedContainer) -> Option<ContainerMatch> {
         let reason = if !self.0.config.nginx_proxy && is_nginx_proxy(&observed.image) {
             MatchReason::VariablesNotRead
@@ -179,7 +174,7 @@ impl DockerExplainer {
         })
     }
 
-    /// All containers of the engine.
+    /// Returns all containers of the engine, from the cache if it is fresh.
     async fn list(&self) -> Option<Arc<ContainerList>> {
         let mut last = self.0.list.lock().await;
         if let Some((at, list)) = &*last
@@ -200,10 +195,8 @@ impl DockerExplainer {
     }
 }
 
-// === impl Question ===
-
 impl ExplainRequest {
-    /// Answers it. Nobody may be waiting any more.
+    /// Sends the reply. The requester may have stopped waiting.
     pub(crate) fn answer(self, inventory: &ContainerInventory) {
         match self {
             Self::Lingers(id, reply_tx) => {
@@ -221,10 +214,8 @@ impl ExplainRequest {
     }
 }
 
-// === impl Questions ===
-
 impl ExplainReceiver {
-    /// The next one. Cancel safe.
+    /// Waits for the next request. Cancel safe.
     pub(crate) async fn next(&mut self) -> ExplainRequest {
         match self.waiting.recv().await {
             Some(request) => request,
@@ -233,7 +224,7 @@ impl ExplainReceiver {
     }
 }
 
-/// How a container or service has a name, if it has anything like it.
+/// Returns how a container or service relates to `name`, or `None` if it has nothing like it.
 fn match_container(
     kind: WorkloadKind,
     name: &Name,
@@ -256,16 +247,16 @@ fn match_container(
     })
 }
 
-/// Whether an image is that of nginx-proxy, of any registry and tag.
+/// Returns whether `image` is nginx-proxy, from any registry and with any tag.
 fn is_nginx_proxy(image: &str) -> bool {
     image.split(['/', ':', '@']).any(|it| it == "nginx-proxy")
 }
 
-/// Whether a container is kept out where only healthy ones are wanted. A list does not tell
-/// a container without a check from one whose check is unknown.
+/// Returns whether `healthy_only` excludes a container with this status. `Unknown` does not count,
+/// because a list also shows it for containers without a check.
 fn is_unhealthy(health: HealthStatus) -> bool {
     matches!(health, HealthStatus::Starting | HealthStatus::Unhealthy)
 }
 
-/// Most containers that are told of one name.
+/// Maximum number of containers that are reported for one name.
 const MAX_MATCHES: usize = 16;

@@ -1,4 +1,4 @@
-//! A health check that fails, as people are told of it.
+//! A failing health check, as it is reported to users.
 
 use std::net::IpAddr;
 use std::sync::Weak;
@@ -11,18 +11,16 @@ use portolan_table::RecordSource;
 pub struct FailingCheck {
     /// The container.
     pub source: RecordSource,
-    /// Its name, fit to be shown.
+    /// The container's name, escaped for display.
     pub name: String,
-    /// The address.
+    /// The address that is probed.
     pub address: IpAddr,
-    /// What probes it.
     pub(crate) probe: Weak<HealthProbe>,
 }
 
-// === impl FailingCheck ===
-
 impl FailingCheck {
-    /// The check and why it failed last, unless it has just passed or ended.
+    /// Describes the check and the cause of its last failure. Returns `None` if the check has since
+    /// passed or been removed.
     pub fn cause(&self) -> Option<String> {
         let probe = self.probe.upgrade()?;
         Some(format!("{}: {}", probe.check(), probe.cause()?))

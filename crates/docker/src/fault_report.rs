@@ -11,10 +11,11 @@ use crate::metrics::DockerMetrics;
 use crate::model::WorkloadKind;
 use crate::problems::{self, PLUGIN};
 
-/// How many faults of containers are remembered as logged.
+/// Maximum number of container faults that are remembered as already logged.
 const MAX_LOGGED: usize = 4_096;
 
-/// The faults of one engine's containers and services, as the registry has them.
+/// The faults of one engine's containers and services that are currently raised in the problem
+/// registry.
 #[derive(Debug, Default)]
 pub(crate) struct FaultReport {
     reporter: ProblemReporter,
@@ -29,8 +30,6 @@ struct ProblemLogger<'a> {
     problem: &'a Problem,
     metrics: &'a DockerMetrics,
 }
-
-// === impl FaultReport ===
 
 impl FaultReport {
     /// Raises the faults that are new, and clears those that are gone.
@@ -80,8 +79,6 @@ impl FaultReport {
         self.raised = faults;
     }
 }
-
-// === impl Lines ===
 
 impl ProblemLogger<'_> {
     fn write(&self, fault: &InventoryProblem) {

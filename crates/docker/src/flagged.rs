@@ -10,7 +10,7 @@ pub(crate) struct FlaggedName {
     pub(crate) name: Name,
 }
 
-/// What happens to a flagged name. The most important verdict sorts first.
+/// The action taken for a flagged name. The most important verdict sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ScreeningVerdict {
     /// The name is left out because it does not point to this host.
@@ -20,8 +20,6 @@ pub(crate) enum ScreeningVerdict {
     /// The name is left out because `label_allowed_zones` does not contain it.
     OutsideZones,
 }
-
-// === impl Flagged ===
 
 impl FlaggedName {
     /// Returns whether this is `name`, or a wildcard that would answer for it.
@@ -35,8 +33,6 @@ impl FlaggedName {
         self.name.to_string().trim_end_matches('.').to_owned()
     }
 }
-
-// === impl Verdict ===
 
 impl ScreeningVerdict {
     /// Returns why the name is left out, as a clause, and the remedy. `None` if it is served.

@@ -1,14 +1,13 @@
-//! The addresses of this host that names point to, as they come and go.
+//! Selects and tracks the addresses of this host that names point to.
 //!
-//! A name that points to the wrong address is worse than none: it is found
-//! and leads nowhere. So nothing is guessed from a list of interfaces; the
-//! kernel tells which address its packets to other hosts would have, and an
-//! address that nobody else can reach is refused or, where it may be meant,
-//! reported.
+//! A name with a wrong address is worse than no name, because it resolves but leads nowhere. So
+//! nothing is guessed from the interface list: the kernel reports which source address it would use
+//! for other hosts. An address that other hosts cannot reach is rejected, or reported if it may be
+//! intended.
 //!
-//! An address that was chosen stays for as long as the host has it, whatever
-//! the routes say meanwhile: a VPN that takes the default route moves no name.
-//! Once it is gone, the same interface is asked first.
+//! A selected address is kept for as long as the host has it, regardless of route changes, so a VPN
+//! that takes over the default route moves no name. Once the address is gone, another one on the
+//! same interface is preferred.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -26,31 +25,27 @@ mod tests;
 
 pub use container::container_owning_address;
 
-/// For so long an address may be gone before one of another interface takes its
-/// place, or none: a lease that is renewed is gone for a moment.
+/// The time for which an address may be missing before it is dropped or replaced by one of another
+/// interface. An address disappears briefly when its lease is renewed.
 const MISSING_ADDRESS_GRACE: Duration = Duration::from_secs(3);
 
 /// The addresses of this host that names point to: one of each family.
 #[derive(Debug, Default)]
 pub struct HostIps {
-    /// The one of IPv4.
     v4: Option<SelectedAddress>,
-    /// The one of IPv6.
     v6: Option<SelectedAddress>,
 }
 
-/// An address that names point to.
+/// The host address that is selected for one address family.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SelectedAddress {
-    /// The address.
     address: IpAddr,
-    /// The interface that had it.
     interface: String,
-    /// Since when the host has it no more.
+    /// The time at which the address disappeared from the host, or `None` while it is present.
     missing_since: Option<Instant>,
 }
 
-/// All addresses that this host has now.
+/// Returns all current addresses of this host.
 pub fn host_addresses() -> Vec<portolan_target::InterfaceAddress> {
     let HostAddressSnapshot { addresses, routed } = HostAddressSnapshot::read();
     let addresses = addresses
@@ -64,30 +59,27 @@ pub fn host_addresses() -> Vec<portolan_target::InterfaceAddress> {
     addresses.collect()
 }
 
-// === impl HostIps ===
-
 impl HostIps {
-    /// Looks at the host; whether the addresses are others now.
+    /// Reads the host's addresses again. Returns whether the selected addresses changed.
     pub fn refresh(&mut self, now: Instant) -> bool {
         let before = self.addresses();
         self.update(&HostAddressSnapshot::read(), now);
         self.addresses() != before
     }
 
-    /// The addresses, IPv4 first; none if the host has had none that others can
-    /// reach.
+    /// Returns the selected addresses, IPv4 first. Empty if the host has never had a reachable
+    /// address.
     pub fn addresses(&self) -> Vec<IpAddr> {
         let held = [&self.v4, &self.v6].into_iter().flatten();
         held.map(|held| held.address).collect()
     }
 
-    /// Takes what the host has now.
+    /// Updates the selection from a snapshot of the host's addresses.
     fn update(&mut self, host: &HostAddressSnapshot, now: Instant) {
         let has_none = self.v4.is_none() && self.v6.is_none();
         let v4 = select_address(self.v4.take(), host, IpAddr::is_ipv4, has_none, now);
         let v6 = select_address(self.v6.take(), host, IpAddr::is_ipv6, has_none, now);
-        // A host that has lost all its addresses keeps what it had: without them
-        // nobody reaches it anyway.
+        // A host that has lost all its addresses keeps the previous ones: it is unreachable anyway.
         let is_present = |held: &Option<SelectedAddress>| {
             held.as_ref()
                 .is_some_and(|held| held.missing_since.is_none())
@@ -104,7 +96,7 @@ impl HostIps {
     }
 }
 
-/// The address of one family after `held`.
+/// Selects the address of one family, given the previous selection `held`.
 fn select_address(
     held: Option<SelectedAddress>,
     host: &HostAddressSnapshot,
@@ -135,7 +127,7 @@ fn select_address(
         return Some(SelectedAddress::from_local(successor));
     }
     if there.is_some() {
-        // Deprecated, and still the best there is.
+        // The address is deprecated, but there is no better one.
         held.missing_since = None;
         return Some(held);
     }
@@ -165,10 +157,7 @@ fn is_container_bridge(interface: &str) -> bool {
         || stem != interface && matches!(stem, "podman" | "cni-podman")
 }
 
-// === impl Held ===
-
 impl SelectedAddress {
-    /// An address that the host has.
     fn from_local(found: &LocalAddress) -> Self {
         Self {
             address: found.address,

@@ -1,7 +1,7 @@
-//! The answer to `/containers/{id}/json`.
+//! Parses the response to `/containers/{id}/json`.
 //!
-//! It has hundreds of values, whose words differ between engines and their
-//! versions. Only the few that matter are read.
+//! The response has hundreds of fields, whose formats differ between engines and versions. Only the
+//! few that are needed are read.
 
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -20,72 +20,61 @@ use crate::network::NetworkModeJson;
 use crate::pattern::project;
 use crate::variables::NginxProxyVariables;
 
-/// A container, as far as it matters. What an engine leaves out or has no
-/// value for is as good as nothing.
+/// The relevant fields of a container inspection. Missing and null values are both `None`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct InspectionJson {
-    /// Its id.
     id: Option<String>,
-    /// Its name.
     name: Option<String>,
-    /// What it was made from.
     config: Option<ContainerConfigJson>,
-    /// How it is.
     state: Option<ContainerStateJson>,
-    /// Its networks.
     network_settings: Option<ContainerNetworks>,
-    /// How its network was asked for.
+    /// The network mode that the container was created with.
     host_config: Option<LenientJson<NetworkModeJson>>,
 }
 
-/// A value that some engines may have in other words.
+/// A JSON value that is ignored if an engine sends it in an unexpected format.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum LenientJson<T> {
-    /// In words that are known.
     Known(T),
-    /// In others.
+    /// A value in an unknown format.
     Other(IgnoredAny),
 }
 
-/// What a container was made from.
+/// The `DockerConfig` object of an inspection: the settings that the container was created with.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct ContainerConfigJson {
-    /// Its labels.
     labels: Option<Labels>,
-    /// The image, as it was asked for.
+    /// The image reference as the user wrote it.
     image: Option<String>,
-    /// The name that it has for itself.
     hostname: Option<String>,
-    /// The domain of that name.
+    /// The domain part of the host name.
     domainname: Option<String>,
-    /// Its variables, as far as they matter.
+    /// The relevant environment variables.
     env: NginxProxyVariables,
 }
 
-/// How a container is.
+/// The `ContainerStateJson` object of an inspection.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct ContainerStateJson {
-    /// In one word.
+    /// The state as a word, such as `running`.
     status: Option<String>,
-    /// Whether its process exists, or is about to.
+    /// Whether the container is running or restarting.
     running: Option<bool>,
-    /// Whether its process is about to exist.
     restarting: Option<bool>,
-    /// Its health check, if it has one.
+    /// The state of the container's health check, if it has one.
     health: Option<HealthJson>,
 }
 
-/// A health check.
+/// The state of a container's health check.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct HealthJson {
-    /// Its result.
     status: Option<String>,
-    /// Its latest runs, oldest first.
+    /// The most recent runs, oldest first.
     log: Option<LenientJson<Vec<HealthLogEntry>>>,
 }
 
@@ -95,12 +84,12 @@ struct HealthLogEntry {
     end: String,
 }
 
-/// Reads the inspection of the container that was asked for as `id`. Gives it, and the container whose network it
-/// shares.
+/// Parses the inspection of the container `id`. Also returns the container whose network it shares,
+/// if any.
 ///
 /// # Errors
 ///
-/// If it is none.
+/// Fails if `answer` is not the JSON of an inspection.
 pub(crate) fn parse(
     id: &str,
     answer: &[u8],
@@ -118,7 +107,7 @@ pub(crate) fn parse(
         .and_then(|check| check.status.as_deref());
     let settings = container.config.unwrap_or_default();
     let hostname = match network_host {
-        // The engine says the name of that container here.
+        // In this case the engine reports the host name of the other container.
         Some(_) => String::new(),
         None => settings.hostname(),
     };
@@ -146,10 +135,8 @@ pub(crate) fn parse(
     Ok((observed, network_host))
 }
 
-// === impl Settings ===
-
 impl ContainerConfigJson {
-    /// The name that the container has for itself, with its domain.
+    /// Returns the container's host name joined with its domain.
     fn hostname(&self) -> String {
         let parts = [&self.hostname, &self.domainname];
         let parts = parts.into_iter().flatten().map(String::as_str);
@@ -157,8 +144,6 @@ impl ContainerConfigJson {
         parts.join(".")
     }
 }
-
-// === impl Check ===
 
 impl HealthJson {
     fn ended_at(&self) -> Option<i64> {
@@ -169,10 +154,8 @@ impl HealthJson {
     }
 }
 
-// === impl State ===
-
 impl ContainerStateJson {
-    /// Whether there is a process.
+    /// Returns the process state, from the status word if it is known and otherwise from the flags.
     fn process(&self) -> ProcessState {
         let from_status = self.status.as_deref().and_then(ProcessState::parse);
         from_status.unwrap_or(match (self.restarting, self.running) {
@@ -183,7 +166,8 @@ impl ContainerStateJson {
     }
 }
 
-/// Reads a time of RFC 3339. Engines write it in their own time zone, which `humantime` rejects.
+/// Parses an RFC 3339 timestamp into Unix nanoseconds. Engines use their local time zone, which
+/// `humantime` rejects.
 fn unix_nanos(text: &str) -> Option<i64> {
     let (local, zone) = text.split_at_checked(text.rfind(['Z', '+', '-'])?)?;
     let local = humantime::parse_rfc3339_weak(local).ok()?;

@@ -1,14 +1,13 @@
-//! The containers of one engine, and what the table is told about them.
+//! Tracks the containers of one engine and derives their changes to the record table.
 //!
-//! A pure state machine: events, lists, inspections and time go in, changes
-//! and requests come out. It does no I/O and reads no clock.
-//! This file has the state; [`events`], [`lists`], [`inspections`] and [`timers`]
-//! each take one kind of input.
+//! This is a pure state machine: events, lists, inspections and time go in, changes and requests
+//! come out. It does no I/O and reads no clock. This file holds the state; [`events`], [`lists`],
+//! [`inspections`] and [`timers`] each handle one kind of input.
 //!
-//! Two facts about a container are kept apart: whether it *should* be served
-//! (it runs or is about to, is healthy enough and has names) and whether it *is* (the table
-//! has its rows). [`Inventory::settle`] brings the second in line with the
-//! first, with one delay: rows outlive their container by the linger time.
+//! Two facts about a container are kept apart: whether it *should* be served (it is running or
+//! restarting, is healthy enough and has names) and whether it *is* (its rows are in the table).
+//! [`ContainerInventory::reconcile`] reconciles the second with the first, with one delay: rows
+//! outlive their container by the linger time.
 //!
 //! ```text
 //!            start                       stop, die, destroy,
@@ -19,19 +18,18 @@
 //!    +----------------------- linger is over ---------------------+
 //! ```
 //!
-//! A container that its engine is about to start again keeps its rows, and a stopped one
-//! where that is wanted. After the linger time they are on standby: another one that has
-//! its names has them alone. No event says that a container is about to start again; its
-//! death is followed by an inspection.
+//! A restarting container keeps its rows, and so does a stopped one if that is configured. After
+//! the linger time the rows are on standby: any other container with the same names takes
+//! precedence. No event announces a restart, so a `die` event is followed by an inspection.
 //!
-//! Events go on arriving while a list is being fetched, and are obeyed at
-//! once. A list is a picture of a moment between its request and its arrival,
-//! so it has no say about the containers that an event has spoken of in
-//! between: such an event is either younger than the picture or agrees with
-//! it. The same goes for inspections. Of a death an event speaks too early: see [`Ended`].
+//! Events keep arriving while a list is being fetched, and are applied immediately. A list is a
+//! snapshot from some moment between request and response, so it is ignored for containers that had
+//! an event in that window: such an event is either newer than the snapshot or agrees with it. The
+//! same holds for inspections. A `die` event arrives before the engine's state reflects it: see
+//! [`RecentExits`].
 //!
-//! Where names point to the own address of a container, another one may get that while
-//! they linger: then they go at once ([`Vacant`]).
+//! If names point to a container's own address, another container may be assigned that address
+//! while they linger. They are then removed immediately ([`ReleasedAddresses`]).
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -84,21 +82,19 @@ pub(crate) use actions::InventoryActions;
 pub(crate) use actions::ServingNotice;
 pub(crate) use faults::{AddressProblem, InventoryProblem, LabelDiagnostics};
 
-/// The containers of one engine.
+/// The state machine that tracks the containers and services of one engine.
 #[derive(Debug)]
 pub(crate) struct ContainerInventory {
-    /// What is wanted.
     config: Arc<DockerConfig>,
-    /// The addresses of this host, as they are now.
     host_ips: Vec<IpAddr>,
-    /// Containers that run, or whose rows are in the table.
-    /// Each in a piece of its own: nodes of the map are half empty.
+    /// The containers that are running or whose rows are in the table. Boxed because the nodes of
+    /// the map are half empty.
     containers: BTreeMap<ContainerId, Box<TrackedContainer>>,
-    /// The services of the swarm.
     services: ServiceInventory,
-    /// When to look at which container again.
+    /// The times at which containers must be re-evaluated.
     deadlines: BTreeSet<(Instant, ContainerId)>,
-    /// Containers that events spoke of since the list under way was asked for.
+    /// The containers that had an event since the pending list was requested, or `None` if no list
+    /// is pending.
     touched: Option<BTreeSet<ContainerId>>,
     /// Containers that have just ended.
     ended: RecentExits,
@@ -106,30 +102,27 @@ pub(crate) struct ContainerInventory {
     faulty: BTreeSet<ContainerId>,
     /// Containers that are served with the addresses of this host.
     host_users: BTreeSet<ContainerId>,
-    /// The first container since the last list that was not followed, because there are too many.
+    /// The first container since the last list that was ignored because there are too many.
     first_ignored: Option<Arc<str>>,
     /// Containers that have bad labels.
     mislabeled: MislabeledContainers,
-    /// Names that services of two projects have.
+    /// Derived names that are shared by services of two Compose projects.
     clashes: NameClashDetector,
-    /// Networks that names are to point into, and that no container is in.
+    /// Configured target networks that no container is connected to.
     unused_networks: UnusedNetworks,
-    /// Addresses that names point to, and that their containers have left.
+    /// Addresses that names still point to although their containers have released them.
     released_addresses: ReleasedAddresses,
-    /// When to ask again where inspections are refused.
+    /// The retry schedule for refused inspections.
     refusals: RefusalBackoff,
-    /// Counts what was learned; numbers the generations of containers.
+    /// A counter that increases with every update and supplies the generation numbers of
+    /// containers.
     generation: u64,
-    /// Sum of the names served.
+    /// The total number of names of served containers.
     name_count: usize,
-    /// Number of containers served.
     served_count: usize,
 }
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// An engine without containers.
     pub(crate) fn new(config: Arc<DockerConfig>) -> Self {
         let host_ips = config.host_ips.borrow().clone();
         let unused_networks = UnusedNetworks::new(config.own_networks.as_deref());
@@ -155,17 +148,17 @@ impl ContainerInventory {
         }
     }
 
-    /// How many containers are served.
+    /// Returns the number of served containers.
     pub(crate) fn container_count(&self) -> usize {
         self.served_count
     }
 
-    /// How many names are served, counted once a container or service.
+    /// Returns the number of served names, summed over containers and services.
     pub(crate) fn name_count(&self) -> usize {
         self.name_count + self.services.name_count()
     }
 
-    /// How many running containers and services have labels that cannot be used.
+    /// Returns the number of running containers and services with invalid labels.
     pub(crate) fn mislabeled_count(&self) -> usize {
         self.mislabeled.count() + self.services.mislabeled_count()
     }
@@ -175,8 +168,8 @@ impl ContainerInventory {
         !self.host_users.is_empty() || self.services.uses_host()
     }
 
-    /// What people want to know of these notices: a name is gone once no container
-    /// here has it, and one that was only replaced has nothing to tell.
+    /// Filters `notices` for logging. A name is reported as stopped only if no container of this
+    /// engine still has it, so a replaced container produces no stop notice.
     pub(crate) fn filter_notices(&self, mut notices: Vec<ServingNotice>) -> Vec<ServingNotice> {
         let stopped = notices.iter().filter_map(|notice| match notice {
             ServingNotice::Stopped { hostnames, .. } => Some(hostnames),
@@ -203,8 +196,8 @@ impl ContainerInventory {
         notices
     }
 
-    /// Forgets what was asked for: another connection is to answer it. Meanwhile containers
-    /// may have entered networks.
+    /// Forgets pending requests, because a new connection will repeat them. Containers may have
+    /// joined networks in the meantime.
     pub(crate) fn forget_requests(&mut self) {
         self.touched = None;
         self.ended = RecentExits::default();
@@ -216,7 +209,8 @@ impl ContainerInventory {
         }
     }
 
-    /// The check that a container or service asks for, and where it may go.
+    /// Returns the health check that a container or service requests, and the policy for which
+    /// addresses it may probe.
     pub(crate) fn requested_check(
         &self,
         id: &str,
@@ -238,7 +232,8 @@ impl ContainerInventory {
         Some((check, reach))
     }
 
-    /// Until when the rows of a container stay that has lost its process.
+    /// Returns the time until which a stopped container or service keeps its rows, or `None` if it
+    /// is not lingering.
     pub(crate) fn lingers_until(&self, id: &str) -> Option<Instant> {
         match self.containers.get(id) {
             Some(container) => container.served.as_ref()?.until,
@@ -246,7 +241,8 @@ impl ContainerInventory {
         }
     }
 
-    /// Notes that an event spoke of a container.
+    /// Records that an event mentioned the container, so that older lists and inspections are
+    /// ignored for it.
     fn touch(&mut self, id: &ContainerId) {
         if let Some(touched) = &mut self.touched
             && touched.len() < MAX_CONTAINERS
@@ -259,7 +255,8 @@ impl ContainerInventory {
         }
     }
 
-    /// The container `id`, made known if need be.
+    /// Returns the container `id`, inserting it if necessary. Returns `None` if `MAX_CONTAINERS` is
+    /// reached.
     fn entry(&mut self, id: &ContainerId, name: &str) -> Option<&mut TrackedContainer> {
         if !self.containers.contains_key(id) {
             if self.containers.len() >= MAX_CONTAINERS {

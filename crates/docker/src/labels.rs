@@ -1,11 +1,10 @@
-//! Container labels to names, targets and TTLs.
+//! Parses container labels into names, targets and TTLs.
 //!
-//! Labels are written by whoever starts a container: everything is bounded,
-//! what cannot be used is skipped and reported, and nothing is repeated in a
-//! log as it stands. Quotes around a value are no part of it: compose files in
-//! list form keep them, as in `- joyride.host.name="app.example.org"`. Families
-//! of labels stay apart: [`read`] asks each reader in turn, so that another
-//! family is one more reader.
+//! Labels are untrusted input from anyone who can start a container: everything is bounded, invalid
+//! values are skipped and reported, and nothing is logged unescaped. Quotes around a value are
+//! stripped, because Compose files in list form keep them, as in
+//! `- joyride.host.name="app.example.org"`. Each family of labels has its own reader, which
+//! [`read`] calls in turn.
 
 mod caddy;
 mod check;
@@ -47,71 +46,69 @@ use crate::pattern;
 use crate::pattern::DerivedNames;
 use crate::variables::NginxProxyVariables;
 
-/// Label that keeps patterns and the labels of other tools from naming a container.
+/// The label that opts a container out of names from patterns and from other tools' labels.
 pub const NAMES_LABEL: &str = "portolan.names";
 
-/// What is shown in the place of a label for a name that a pattern made.
+/// The text that stands in for a label key in messages about derived names.
 const PATTERNS_KEY: &str = "names";
 
-/// What a container asks for.
+/// The names and record options that a container requests through its labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LabelRequest {
-    /// The names, each once, in the order written.
+    /// The names in the order written, without duplicates.
     pub(crate) names: Vec<Name>,
-    /// How many of them somebody wrote out; patterns made the others.
+    /// The number of explicit names at the start of `names`. The rest are derived from patterns.
     pub(crate) explicit_count: usize,
-    /// Where they point, if not to this host.
+    /// The target of the names, or `None` for the default target.
     pub(crate) target: Option<LabelTarget>,
-    /// How the addresses are checked, if they are.
+    /// The health check for the addresses, if any.
     pub(crate) check: Option<LabelCheck>,
-    /// TTL of the records, if not the common one.
+    /// The TTL in seconds, or `None` for the configured one.
     pub(crate) ttl: Option<u32>,
-    /// What other servers are told of it, if they are.
+    /// The request to publish names to external DNS servers, if any.
     pub(crate) published: Option<PublishRequest>,
-    /// Whether a label forbids that they are told anything.
+    /// Whether a label forbids publishing any of the container's names.
     pub(crate) is_publish_disabled: bool,
-    /// What was probably meant, where that is not what is written.
+    /// The probable typo in the target label, if any.
     pub(crate) misspelt: Option<MisspelledTarget>,
     /// The names that screening has flagged, most important first.
     pub(crate) flagged: Vec<FlaggedName>,
-    /// What was ignored.
+    /// The values that were ignored as invalid.
     pub(crate) problems: IgnoredValues,
 }
 
-/// Where names come from.
+/// The settings that select where a container's names come from.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LabelOptions<'a> {
     /// Labels that hold names, most important first.
     pub(crate) keys: &'a [String],
-    /// Whether the rules of Traefik's routers count as well.
+    /// Whether Traefik router rules also provide names.
     pub(crate) rules: bool,
     /// Prefixes of the labels that caddy-docker-proxy reads.
     pub(crate) caddy: &'a [String],
-    /// Whether the variables that nginx-proxy reads count as well.
+    /// Whether the environment variables of nginx-proxy also provide names.
     pub(crate) nginx_proxy: bool,
-    /// The patterns that make names, if there are any.
+    /// The patterns from which names are derived, if any.
     pub(crate) derived: Option<&'a DerivedNames>,
-    /// Where patterns and rules count: for containers that match one of these, or all.
+    /// Restricts patterns and other tools' labels to containers that match one of these selectors.
+    /// Empty means all containers.
     pub(crate) only: &'a [LabelSelector],
-    /// How many names there may be.
+    /// The limit on names per container.
     pub(crate) max_names: usize,
-    /// Whether other servers are told names.
+    /// Whether the labels for `publish` are read.
     pub(crate) publishes: bool,
 }
 
-/// The names so far.
+/// Collects a container's names into a request, removing duplicates and enforcing the limit.
 struct NameCollector<'r> {
-    /// Where they go.
     request: &'r mut LabelRequest,
-    /// Those that are there.
     seen: HashSet<Name>,
-    /// How many there may be.
     max_names: usize,
-    /// How many the present label has beyond.
+    /// The number of names of the current label that exceeded the limit.
     excess: usize,
 }
 
-/// Whether a container may have names.
+/// Returns whether a container with these labels may have names.
 pub(crate) fn has_names(labels: &Labels, options: LabelOptions<'_>) -> bool {
     options.keys.iter().any(|key| labels.contains_key(key))
         || options.derived.is_some()
@@ -124,7 +121,7 @@ pub(crate) fn has_names(labels: &Labels, options: LabelOptions<'_>) -> bool {
         || (options.publishes && publish::has_publish_labels(labels))
 }
 
-/// Reads what a container asks for.
+/// Parses the names and record options that a container requests.
 pub(crate) fn read(facts: NamingInputs<'_>, options: LabelOptions<'_>) -> LabelRequest {
     let labels = facts.labels;
     let mut request = LabelRequest::default();
@@ -156,10 +153,8 @@ pub(crate) fn read(facts: NamingInputs<'_>, options: LabelOptions<'_>) -> LabelR
     request
 }
 
-// === impl Names ===
-
 impl NameCollector<'_> {
-    /// Reads a label that is a list of names.
+    /// Reads a label that contains a list of names.
     fn read_list(&mut self, key: &str, text: &str) {
         for word in words(bounded(key, text, &mut self.request.problems)) {
             match Name::from_host(word) {
@@ -170,7 +165,7 @@ impl NameCollector<'_> {
         self.finish_label(key);
     }
 
-    /// Reads a label that is a rule.
+    /// Reads a label that contains a Traefik rule.
     fn read_rule(&mut self, key: &str, text: &str) {
         let problems = &mut self.request.problems;
         let text = unquoted(text);
@@ -194,7 +189,7 @@ impl NameCollector<'_> {
         self.finish_label(key);
     }
 
-    /// Reads the sites that caddy-docker-proxy finds.
+    /// Reads the site addresses in the labels of caddy-docker-proxy.
     fn read_sites(&mut self, facts: NamingInputs<'_>, prefix: &str) {
         for label in caddy::hosts(facts, prefix) {
             for word in &label.unknown {
@@ -211,7 +206,8 @@ impl NameCollector<'_> {
         }
     }
 
-    /// Reads the hosts that nginx-proxy finds. Of variables, nothing but a host is ever shown.
+    /// Reads the hosts in the environment variables of nginx-proxy. Messages never quote anything
+    /// from the environment except a host.
     fn read_variables(&mut self, variables: &NginxProxyVariables) {
         let key = variables.key();
         let Ok(hosts) = variables.hosts() else {
@@ -235,7 +231,7 @@ impl NameCollector<'_> {
         self.finish_label(key);
     }
 
-    /// Adds the names that patterns make.
+    /// Adds the names that are derived from patterns.
     fn derive(&mut self, facts: NamingInputs<'_>, derived: &DerivedNames) {
         if pattern::is_one_off(facts.labels) {
             return;
@@ -257,7 +253,7 @@ impl NameCollector<'_> {
         }
     }
 
-    /// Adds a name, unless it is there or one too many.
+    /// Adds a name unless it is a duplicate or exceeds the limit.
     fn add(&mut self, name: Name) {
         if self.seen.contains(&name) {
             return;
@@ -270,7 +266,7 @@ impl NameCollector<'_> {
         self.request.names.push(name);
     }
 
-    /// Reports the names that a label has beyond the bound.
+    /// Finishes a label and reports how many of its names exceeded the limit.
     fn finish_label(&mut self, key: &str) {
         let excess = std::mem::take(&mut self.excess);
         if excess > 0 {
@@ -282,9 +278,8 @@ impl NameCollector<'_> {
     }
 }
 
-/// Reads all names `wanted`. Those of rules come after those of labels: what is
-/// written for us means more than what is written for Traefik. Those of patterns come
-/// last.
+/// Reads the names from all enabled sources in order of priority: our own labels, then those of
+/// other tools, then patterns.
 fn read_names(facts: NamingInputs<'_>, options: LabelOptions<'_>, request: &mut LabelRequest) {
     let labels = facts.labels;
     let allows_implicit_names = allows_implicit_names(labels, options.only, &mut request.problems);
@@ -318,7 +313,7 @@ fn read_names(facts: NamingInputs<'_>, options: LabelOptions<'_>, request: &mut 
     }
 }
 
-/// Whether names may come from elsewhere than the labels that are there for them.
+/// Returns whether patterns and other tools' labels may provide names for the container.
 fn allows_implicit_names(
     labels: &Labels,
     only: &[LabelSelector],

@@ -1,18 +1,17 @@
-//! Docker Engine containers to record changes.
+//! Turns the containers of a Docker Engine into changes to the record table.
 //!
 //! [`DockerTask`] follows the containers of one engine and sends a
-//! [`Batch`](portolan_table::Batch) for every change of their names. It
-//! subscribes to events first and lists the containers then, so that nothing
-//! falls between the two; it lists again every minute and whenever it has
-//! reconnected. While the engine is away, what is known stays.
+//! [`ChangeBatch`](portolan_table::Batch) whenever their names change. It subscribes to events
+//! before it lists the containers, so that nothing is missed in between, and lists again every
+//! minute and after each reconnect. While the engine is unreachable, the last known records stay.
 //!
-//! Inside, [`inventory`] decides and does no I/O; [`labels`] and [`records`]
-//! turn labels into rows, [`pattern`] what else is known of a container, and
-//! [`screening`] leaves out the names that are not allowed;
-//! [`session`] is one connection, [`watcher`] the sequence of them; [`client`] speaks to the engine, with `GET` requests only;
-//! [`events`], [`list`], [`inspection`] and [`swarm`] read what it answers.
+//! [`inventory`] makes the decisions and does no I/O. [`labels`] and [`records`] turn labels into
+//! rows, [`pattern`] derives names from other container properties, and [`screening`] drops names
+//! that are not allowed. [`session`] is one connection, and [`watcher`] reconnects. [`client`]
+//! sends requests to the engine (`GET` only), and [`events`], [`list`], [`inspection`] and
+//! [`swarm`] parse its responses.
 //!
-//! The crate does not know zones, the cluster or who else asserts names.
+//! The crate knows nothing about zones, the cluster or other sources.
 
 #![forbid(unsafe_code)]
 

@@ -1,9 +1,8 @@
-//! The answer to `/containers/json`.
+//! Parses the response to `/containers/json`.
 //!
-//! There may be thousands of containers, each with dozens of labels and
-//! addresses that are nothing to us. So the answer stays as it came, in one
-//! piece, and is read container by container: of each no more is there than is
-//! looked at, and nothing is left between what is kept.
+//! There may be thousands of containers, each with dozens of irrelevant labels and addresses. So
+//! the response is kept as raw bytes and parsed one container at a time. That bounds memory use and
+//! avoids fragmenting the heap between long-lived allocations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,56 +21,48 @@ use crate::network::ContainerNetworks;
 use crate::network::NetworkModeJson;
 use crate::pattern::project;
 
-/// The containers that an engine has, as it wrote them.
+/// An engine's container list as raw, validated JSON.
 #[derive(Clone, Debug)]
 pub(crate) struct ContainerList(Vec<u8>);
 
-/// One container, as far as it matters. What an engine leaves out or has no
-/// value for is as good as nothing.
+/// The relevant fields of a container in the list. Missing and null values are both `None`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct ContainerSummaryJson {
-    /// Its id.
     id: Option<String>,
-    /// Its names.
     names: Option<Vec<String>>,
-    /// Its labels.
     labels: Option<Labels>,
-    /// The image that it was made from.
     image: Option<String>,
-    /// Its networks.
     network_settings: Option<ContainerNetworks>,
-    /// How its network was asked for.
+    /// The network mode that the container was created with.
     host_config: Option<NetworkModeJson>,
-    /// Its state, in one word.
+    /// The state as a word, such as `running`.
     state: Option<String>,
-    /// Its state, in words for people.
+    /// The human-readable state, such as `Up 3 minutes (healthy)`.
     status: Option<String>,
 }
 
-/// Reads one container after the other.
+/// A serde visitor that passes each container of the list to a callback.
 struct ForEachVisitor<F>(F);
 
-// === impl List ===
-
 impl ContainerList {
-    /// Takes an answer over.
+    /// Validates and wraps a response body.
     ///
     /// # Errors
     ///
-    /// If it is no list of containers.
+    /// Fails if the body is not a JSON list of containers.
     pub(crate) fn new(answer: Vec<u8>) -> Result<Self, serde_json::Error> {
         let list = Self(answer);
         list.read(|_| ())?;
         Ok(list)
     }
 
-    /// The answer as it came.
+    /// Returns the raw JSON.
     pub(crate) fn octets(&self) -> &[u8] {
         &self.0
     }
 
-    /// Shows the containers one by one.
+    /// Calls `visit` for each container.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(&ObservedContainer)) {
         let read = self.read(|summary| {
             if let Some(observed) = summary.into_observed() {
@@ -81,15 +72,13 @@ impl ContainerList {
         debug_assert!(read.is_ok(), "it has been read before: {read:?}");
     }
 
-    /// Reads it from beginning to end.
+    /// Parses the whole list, passing each entry to the callback.
     fn read(&self, take: impl FnMut(ContainerSummaryJson)) -> Result<(), serde_json::Error> {
         let mut json = serde_json::Deserializer::from_slice(&self.0);
         json.deserialize_seq(ForEachVisitor(take))?;
         json.end()
     }
 }
-
-// === impl Each ===
 
 impl<'de, F: FnMut(ContainerSummaryJson)> Visitor<'de> for ForEachVisitor<F> {
     type Value = ();
@@ -106,10 +95,8 @@ impl<'de, F: FnMut(ContainerSummaryJson)> Visitor<'de> for ForEachVisitor<F> {
     }
 }
 
-// === impl Summary ===
-
 impl ContainerSummaryJson {
-    /// The container in our own words; without an id there is none.
+    /// Converts the entry. Returns `None` if it has no ID.
     fn into_observed(self) -> Option<ObservedContainer> {
         let id = self.id.filter(|id| !id.is_empty())?;
         let names = self.names.unwrap_or_default();
@@ -117,7 +104,7 @@ impl ContainerSummaryJson {
         // the one without a second slash.
         let is_own = |name: &&String| !name.trim_start_matches('/').contains('/');
         let name = names.iter().find(is_own).or_else(|| names.first());
-        // It was listed among those that run.
+        // An entry without a state counts as running, since the list is filtered by state.
         let process = self.state.as_deref().and_then(ProcessState::parse);
         let labels = self.labels.unwrap_or_default();
         Some(ObservedContainer {

@@ -11,13 +11,13 @@ use prometheus::Registry;
 /// The metric families of all Docker sources of a process.
 #[derive(Clone, Debug)]
 pub struct DockerMetrics {
-    /// Whether an engine is connected and in step.
+    /// Whether an engine is connected and its containers are known.
     pub(crate) connected: IntGaugeVec,
     /// Containers with names.
     pub(crate) containers: IntGaugeVec,
     /// Events received.
     pub(crate) events: IntCounterVec,
-    /// The same under the name that external-dns-docker has for it.
+    /// The event count under the metric name of external-dns-docker.
     pub(crate) legacy_events: IntCounter,
     /// Connections that replaced a lost one.
     pub(crate) reconnects: IntCounter,
@@ -25,22 +25,20 @@ pub struct DockerMetrics {
     pub(crate) sync_errors: IntCounter,
     /// Names and targets in labels that were ignored.
     pub(crate) invalid_names: IntCounter,
-    /// When a list was last taken over.
+    /// The Unix time at which a list was last applied.
     pub(crate) last_sync: Gauge,
-    /// Names of all containers, each counted once a container.
+    /// The number of names, summed over containers.
     pub(crate) names: IntGauge,
     /// Running containers with labels that cannot be used.
     pub(crate) mislabeled: IntGauge,
 }
 
-// === impl Families ===
-
 impl DockerMetrics {
-    /// Creates the families and registers them.
+    /// Creates the metric families and registers them.
     ///
     /// # Errors
     ///
-    /// If the registry already has one of them.
+    /// Fails if one of them is already registered.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let families = Self {
             connected: IntGaugeVec::new(

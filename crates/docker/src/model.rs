@@ -1,4 +1,4 @@
-//! What an engine tells about containers, in our own words.
+//! The engine-independent model of containers and their events.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -9,105 +9,96 @@ use portolan_table::RecordSource;
 use crate::details::ContainerDetails;
 use crate::network::ContainerNetworks;
 
-/// Id of a container.
+/// The ID of a container or Swarm service.
 pub(crate) type ContainerId = Arc<str>;
 
 /// Labels of a container.
 pub(crate) type Labels = HashMap<String, String>;
 
-/// What has labels that give names.
+/// The kind of Docker object whose labels provide names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WorkloadKind {
     /// A container.
     Container,
-    /// A service of Swarm.
+    /// A Swarm service.
     Service,
 }
 
-/// Something that happened to a container.
+/// An engine event about a container.
 #[derive(Clone, Debug)]
 pub(crate) struct ContainerEvent {
-    /// Id of the container.
     pub(crate) id: Arc<str>,
-    /// What happened.
     pub(crate) action: EventAction,
-    /// Name of the container, from now on.
+    /// The container's name after the event.
     pub(crate) name: Option<String>,
-    /// Its labels, unless the engine leaves them out.
+    /// The container's labels. Some engines omit them.
     pub(crate) labels: Labels,
-    /// When it happened, in nanoseconds since 1970 on the engine's clock; zero
-    /// if unknown.
+    /// The time in Unix nanoseconds on the engine's clock, or zero if unknown.
     pub(crate) time: i64,
 }
 
-/// What names are made from.
+/// The properties of a container from which its names are computed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NamingInputs<'a> {
-    /// Labels of the container.
     pub(crate) labels: &'a Labels,
-    /// Its name.
     pub(crate) name: &'a str,
-    /// The image that it was made from, as it was asked for.
+    /// The image reference as the user wrote it.
     pub(crate) image: &'a str,
-    /// What an inspection told, if there was one.
+    /// The inspection details, if the container was inspected.
     pub(crate) details: Option<&'a Arc<ContainerDetails>>,
 }
 
-/// What happens to containers.
+/// The type of a container event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EventAction {
-    /// It runs.
+    /// The container started.
     Start,
-    /// It has been restarted: a start has come before.
+    /// The container was restarted. A `Start` event precedes this one.
     Restart,
-    /// Its process has ended.
+    /// The container's process exited.
     Die,
-    /// It has been stopped: a death has come before.
+    /// The container was stopped. A `Die` event precedes this one.
     Stop,
-    /// It has been removed.
+    /// The container was removed.
     Destroy,
-    /// It is frozen.
     Pause,
-    /// It runs again.
     Unpause,
-    /// It has another name.
     Rename,
-    /// Its health check has another result.
+    /// The result of the container's health check changed.
     Health(HealthStatus),
-    /// Podman runs its health check. The status may be the one from before the check.
+    /// Podman is running the health check. The status may be the one from before the check.
     PodmanHealth(HealthStatus),
-    /// A signal, which may or may not end it.
+    /// The container was sent a signal, which may or may not end it.
     Kill,
-    /// It has entered a network, or left one.
+    /// The container joined or left a network.
     Network,
-    /// The same as [`Action::Network`], from Podman.
+    /// Podman's form of [`EventAction::Network`].
     PodmanNetwork,
-    /// A service or a node of the swarm has changed: the event is not about a container.
+    /// A Swarm service or node changed. The event is not about a container.
     Swarm,
-    /// What has no bearing on names.
+    /// An event that does not affect names.
     Other,
 }
 
-/// Whether a container has a process.
+/// The state of a container's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProcessState {
-    /// It has, paused or not.
+    /// The container is running or paused.
     Running,
-    /// It has none any more, and nobody has told whether the engine will start
-    /// it again.
+    /// The process exited, and it is not yet known whether the engine will restart it.
     Ended,
-    /// It has none, and the engine is about to start it again.
+    /// The process exited, and the engine is about to restart it.
     Restarting,
-    /// It has none.
+    /// The container exists but is not running.
     Stopped,
-    /// It has none, and the container is there no more.
+    /// The container does not exist any more.
     Removed,
 }
 
-/// Result of a health check.
+/// The health status of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HealthStatus {
-    /// Nobody has told.
+    /// The engine has not reported a status.
     Unknown,
     /// The container has no health check.
     Unchecked,
@@ -119,50 +110,45 @@ pub(crate) enum HealthStatus {
     Unhealthy,
 }
 
-/// A container as a list or an inspection shows it.
+/// The state of a container as reported by a list or an inspection.
 #[derive(Clone, Debug)]
 pub(crate) struct ObservedContainer {
-    /// Its id.
     pub(crate) id: Arc<str>,
-    /// Its name, without the slash that engines put before it.
+    /// The container's name, without the leading slash.
     pub(crate) name: String,
-    /// Its labels.
     pub(crate) labels: Labels,
-    /// The image that it was made from, as it was asked for.
+    /// The image reference as the user wrote it.
     pub(crate) image: String,
-    /// What only an inspection tells.
+    /// The inspection details, or `None` for a list entry.
     pub(crate) details: Option<Arc<ContainerDetails>>,
-    /// Its networks, unless they are those of another container.
+    /// The container's networks, or `None` if a list shows that it shares those of another
+    /// container.
     pub(crate) networks: Option<ContainerNetworks>,
-    /// Whether it has a process.
     pub(crate) process: ProcessState,
-    /// Its health, as far as this view tells.
+    /// The health status, which may be `Unknown` in a list.
     pub(crate) health: HealthStatus,
-    /// When its latest health check ended, in nanoseconds since 1970 on the engine's clock.
+    /// The end of the latest health check, in Unix nanoseconds on the engine's clock.
     pub(crate) checked_at: Option<i64>,
 }
 
-/// Outcome of an inspection.
+/// The result of inspecting a container.
 #[derive(Clone, Debug)]
 #[expect(
     clippy::large_enum_variant,
     reason = "nearly every inspection finds its container"
 )]
 pub(crate) enum InspectionResult {
-    /// The container as it is.
     Found(ObservedContainer),
     /// There is no such container.
     Gone,
-    /// The engine, or a proxy before it, does not tell.
+    /// The engine, or a proxy in front of it, returned 403.
     Refused,
-    /// The engine did not say.
+    /// The request failed for another reason.
     Failed,
 }
 
-// === impl Kind ===
-
 impl WorkloadKind {
-    /// One of this kind as the owner of rows, seen by `member`.
+    /// Returns the source that owns the rows of a container or service of this kind on `member`.
     pub fn source(self, member: Arc<str>, id: Arc<str>, name: Arc<str>) -> RecordSource {
         match self {
             Self::Container => RecordSource::Container { member, id, name },
@@ -180,11 +166,9 @@ impl fmt::Display for WorkloadKind {
     }
 }
 
-// === impl Action ===
-
 impl EventAction {
-    /// Reads an action as Docker, or Podman, writes it. The latter has the
-    /// result of a health check elsewhere in the event.
+    /// Parses a Docker or Podman action. Podman reports a health check's result separately, passed
+    /// here as `health`.
     pub(crate) fn parse(text: &str, health: Option<&str>) -> Self {
         if let Some(rest) = text.strip_prefix("health_status") {
             return match rest.strip_prefix(':') {
@@ -206,7 +190,7 @@ impl EventAction {
         }
     }
 
-    /// The action's word, one of few.
+    /// Returns the action's name, from a small fixed set.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Start => "start",
@@ -226,11 +210,9 @@ impl EventAction {
     }
 }
 
-// === impl Event ===
-
 impl ContainerEvent {
-    /// What names are made from, if the event tells: some engines leave the labels
-    /// out, and what is left are words about the event.
+    /// Returns the inputs for naming, or `None` if the engine omitted the labels and sent only
+    /// event attributes.
     pub(crate) fn facts(&self) -> Option<NamingInputs<'_>> {
         let is_label = |key: &String| !EVENT_ATTRIBUTES.contains(&key.as_str());
         self.labels.keys().any(is_label).then(|| NamingInputs {
@@ -242,10 +224,8 @@ impl ContainerEvent {
     }
 }
 
-// === impl Observed ===
-
 impl ObservedContainer {
-    /// What names are made from.
+    /// Returns the inputs for computing the container's names.
     pub(crate) fn facts(&self) -> NamingInputs<'_> {
         NamingInputs {
             labels: &self.labels,
@@ -255,7 +235,7 @@ impl ObservedContainer {
         }
     }
 
-    /// Whether it has a process or is about to.
+    /// Returns whether the container is running or restarting.
     pub(crate) fn is_alive(&self) -> bool {
         matches!(
             self.process,
@@ -264,10 +244,8 @@ impl ObservedContainer {
     }
 }
 
-// === impl Process ===
-
 impl ProcessState {
-    /// Reads the state of a container, if there is a word for it.
+    /// Parses a container state. Returns `None` if it is empty.
     pub(crate) fn parse(state: &str) -> Option<Self> {
         match state {
             "running" | "paused" | "stopping" => Some(Self::Running),
@@ -278,10 +256,7 @@ impl ProcessState {
     }
 }
 
-// === impl Health ===
-
 impl HealthStatus {
-    /// Reads a health status.
     pub(crate) fn parse(status: &str) -> Self {
         match status {
             "healthy" => Self::Healthy,
@@ -292,7 +267,7 @@ impl HealthStatus {
         }
     }
 
-    /// Reads the text of a list, such as `Up 3 minutes (healthy)`.
+    /// Parses the status text of a list entry, such as `Up 3 minutes (healthy)`.
     pub(crate) fn from_status_text(text: &str) -> Self {
         if text.contains("(healthy)") {
             Self::Healthy
@@ -306,8 +281,7 @@ impl HealthStatus {
     }
 }
 
-/// What events have among the labels of a container, in the words of Docker and
-/// Podman.
+/// The attributes that Docker and Podman mix with a container's labels in events.
 const EVENT_ATTRIBUTES: [&str; 9] = [
     "name",
     "image",
@@ -320,7 +294,7 @@ const EVENT_ATTRIBUTES: [&str; 9] = [
     "health_status",
 ];
 
-/// A container's name without the slash that engines put before it.
+/// Strips the leading slash that engines put before a container's name.
 pub(crate) fn strip_leading_slash(name: &str) -> String {
     name.strip_prefix('/').unwrap_or(name).to_owned()
 }

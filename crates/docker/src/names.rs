@@ -1,21 +1,18 @@
-//! The names of a container, in one piece of memory.
+//! Stores a container's names in a single allocation.
 
 use std::fmt;
 use std::sync::Arc;
 
 use portolan_proto::Name;
 
-/// Names in wire form, each behind its length.
+/// A list of names in wire format, each prefixed with its length.
 ///
-/// There may be thousands of containers, and what is kept of each is kept for
-/// long. Cloning is cheap: those who tell of the names share them.
+/// The compact form matters because there may be thousands of long-lived containers. Cloning is
+/// cheap, so notices share the list.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct PackedNames(Arc<[u8]>);
 
-// === impl Names ===
-
 impl PackedNames {
-    /// Takes names over.
     pub(crate) fn new(names: &[Name]) -> Self {
         let length = |name: &Name| 1 + name.as_wire().len();
         let mut octets = Vec::with_capacity(names.iter().map(length).sum());
@@ -27,17 +24,16 @@ impl PackedNames {
         Self(octets.into())
     }
 
-    /// The names, in the order written.
+    /// Iterates over the names in their original order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Name> {
         self.wires().filter_map(|wire| Name::from_wire(wire).ok())
     }
 
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.wires().count()
     }
 
-    /// The names in wire form.
+    /// Iterates over the names in wire format.
     pub(crate) fn wires(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {

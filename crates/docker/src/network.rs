@@ -1,4 +1,4 @@
-//! The addresses that a container has of its own.
+//! A container's networks and its addresses in them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,46 +14,43 @@ use crate::escape::escape_list_for_log;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct ContainerNetworks {
-    /// What it has in each of them.
     networks: Option<BTreeMap<String, Option<NetworkAttachment>>>,
-    /// The project of the container, which Compose puts before the names of its networks.
+    /// The container's Compose project, which prefixes the names of its networks.
     #[serde(skip)]
     project: Option<String>,
-    /// The other container whose networks these are, if they are shared.
+    /// The container that owns these networks, if they are shared.
     #[serde(skip)]
     host: Option<Arc<str>>,
 }
 
-/// What a container has in a network.
+/// A container's addresses and aliases in one network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 struct NetworkAttachment {
-    /// Its IPv4 address; empty for none.
+    /// The IPv4 address, which may be empty.
     #[serde(rename = "IPAddress")]
     ipv4: Option<String>,
-    /// Its IPv6 address; empty for none.
+    /// The IPv6 address, which may be empty.
     #[serde(rename = "GlobalIPv6Address")]
     ipv6: Option<String>,
-    /// How much it wants to be the way out.
+    /// The gateway priority. The network with the highest one provides the default route.
     #[serde(rename = "GwPriority")]
     priority: Option<i64>,
-    /// What others call it there; a list has none.
+    /// The container's aliases in the network. Lists omit them.
     #[serde(rename = "Aliases")]
     aliases: Option<Vec<String>>,
 }
 
-/// How the network of a container was asked for.
+/// The network mode that a container was created with.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct NetworkModeJson {
-    /// In one word.
+    /// A value such as `bridge`, `host` or `container:NAME`.
     network_mode: Option<String>,
 }
 
-// === impl Networks ===
-
 impl ContainerNetworks {
-    /// The same, as those of a container of this project.
+    /// Sets the Compose project of the container.
     pub(crate) fn with_project(self, project: Option<&str>) -> Self {
         Self {
             project: project.map(str::to_owned),
@@ -61,7 +58,7 @@ impl ContainerNetworks {
         }
     }
 
-    /// The same, as those that a container shares with `host`, whose they are.
+    /// Marks the networks as shared from the container `host`.
     pub(crate) fn shared_by(self, host: Arc<str>) -> Self {
         Self {
             host: Some(host),
@@ -69,7 +66,7 @@ impl ContainerNetworks {
         }
     }
 
-    /// Adds a network with addresses as Swarm writes them: `10.0.1.5/24`.
+    /// Adds a network with addresses in Swarm's format, such as `10.0.1.5/24`.
     pub(crate) fn attach(&mut self, network: String, addresses: &[String]) {
         let first = |is_v6: bool| {
             let address = addresses.iter().find(|it| it.contains(':') == is_v6)?;
@@ -85,23 +82,23 @@ impl ContainerNetworks {
             .insert(network, Some(endpoint));
     }
 
-    /// The other container whose networks these are, if they are shared.
+    /// Returns the container that owns these networks, if they are shared.
     pub(crate) fn host(&self) -> Option<&Arc<str>> {
         self.host.as_ref()
     }
 
-    /// Whether the container is in none.
+    /// Returns whether the container is in no network.
     pub(crate) fn is_empty(&self) -> bool {
         self.networks.as_ref().is_none_or(BTreeMap::is_empty)
     }
 
-    /// Whether the container is in a network, which may go by the name that it has in a
-    /// compose file.
+    /// Returns whether the container is in `network`, given by its full name or its name in the
+    /// Compose file.
     pub(crate) fn has(&self, network: &str) -> bool {
         self.find(network).is_some()
     }
 
-    /// Their names, fit for a log.
+    /// Returns the network names, escaped for logging.
     pub(crate) fn names_for_log(&self) -> String {
         escape_list_for_log(
             self.networks
@@ -111,8 +108,8 @@ impl ContainerNetworks {
         )
     }
 
-    /// The addresses in the first of the networks `wanted` that the container is in, or
-    /// in the one that is its way out if none is wanted: one a family.
+    /// Returns at most one address per family from the first of the `wanted` networks that the
+    /// container is in. If `wanted` is empty, uses the network of the default route.
     pub(crate) fn addresses(&self, wanted: &[String]) -> Vec<IpAddr> {
         let endpoint = self.chosen(wanted).and_then(|(_, endpoint)| endpoint);
         endpoint
@@ -120,21 +117,20 @@ impl ContainerNetworks {
             .unwrap_or_default()
     }
 
-    /// All addresses that the container has.
     pub(crate) fn all_addresses(&self) -> Vec<IpAddr> {
         let endpoints = self.networks.iter().flatten();
         let endpoints = endpoints.filter_map(|(_, endpoint)| endpoint.as_ref());
         endpoints.flat_map(NetworkAttachment::addresses).collect()
     }
 
-    /// Whether the container should have an address there: each has, but in the network
-    /// of the host and in none.
+    /// Returns whether the container should have an address in the selected network. That holds for
+    /// all networks except `host` and `none`.
     pub(crate) fn expects_address(&self, wanted: &[String]) -> bool {
         let chosen = self.chosen(wanted);
         chosen.is_some_and(|(name, _)| !matches!(name, "host" | "none"))
     }
 
-    /// Takes the names out that the container has in all of them.
+    /// Removes and returns the container's aliases in all networks.
     pub(crate) fn take_aliases(&mut self) -> Vec<String> {
         let endpoints = self.networks.iter_mut().flatten();
         let endpoints = endpoints.filter_map(|(_, endpoint)| endpoint.as_mut());
@@ -142,7 +138,8 @@ impl ContainerNetworks {
         aliases.flatten().collect()
     }
 
-    /// The network whose addresses count.
+    /// Selects the first of the `wanted` networks that the container is in, or the network of the
+    /// default route if `wanted` is empty.
     fn chosen(&self, wanted: &[String]) -> Option<(&str, Option<&NetworkAttachment>)> {
         if !wanted.is_empty() {
             return wanted.iter().find_map(|network| self.find(network));
@@ -155,7 +152,7 @@ impl ContainerNetworks {
         chosen.map(|(name, endpoint)| (name.as_str(), endpoint.as_ref()))
     }
 
-    /// The network of that name, else the one that the project of the container calls so.
+    /// Finds a network by its exact name, or else with the Compose project as prefix.
     fn find(&self, network: &str) -> Option<(&str, Option<&NetworkAttachment>)> {
         let networks = self.networks.as_ref()?;
         let of_project = || {
@@ -167,10 +164,7 @@ impl ContainerNetworks {
     }
 }
 
-// === impl Endpoint ===
-
 impl NetworkAttachment {
-    /// The addresses, as far as there are any.
     fn addresses(&self) -> Vec<IpAddr> {
         let ipv4 = self.ipv4.as_deref().and_then(|text| text.parse().ok());
         let ipv6 = self.ipv6.as_deref().and_then(|text| text.parse().ok());
@@ -181,10 +175,8 @@ impl NetworkAttachment {
     }
 }
 
-// === impl Mode ===
-
 impl NetworkModeJson {
-    /// The container whose network this one shares.
+    /// Returns the container whose network this one shares, if any.
     pub(crate) fn host(&self) -> Option<&str> {
         let mode = self.network_mode.as_deref()?;
         let name = mode.strip_prefix("container:")?;

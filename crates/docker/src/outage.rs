@@ -18,13 +18,14 @@ use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::problems::{self, DOCKER_AWAY, OutageCause, PLUGIN};
 
-/// How long a socket may refuse connections before it may be stale. A restart takes less.
+/// The time after which a socket that refuses connections is considered stale. An engine restart
+/// takes less.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
 /// The permission bits that let the group of a socket connect to it.
 const GROUP_WRITE: u32 = 0o020;
 
-/// The state of an engine's outage.
+/// The reporting state while an engine is unreachable or unusable.
 #[derive(Debug, Default)]
 pub(crate) struct OutageReporter {
     reporter: ProblemReporter,
@@ -32,8 +33,6 @@ pub(crate) struct OutageReporter {
     logged: Vec<OutageCause>,
     refused_since: Option<Instant>,
 }
-
-// === impl Outage ===
 
 impl OutageReporter {
     /// Reports a failed attempt. `was_synced` says whether there are records to keep.
@@ -140,8 +139,8 @@ fn diagnose_tls(error: &rustls::Error) -> OutageCause {
     }
 }
 
-/// Finds the TLS error behind an HTTP error. With TLS 1.3, an engine rejects a client certificate
-/// after the handshake, so that error comes from reading the response.
+/// Finds the TLS error that caused an HTTP error. With TLS 1.3, an engine rejects a client
+/// certificate after the handshake, so that error comes from reading the response.
 fn tls_error(error: &HttpError) -> Option<&rustls::Error> {
     let first: &(dyn StdError + 'static) = match error {
         HttpError::Io(error) => error,

@@ -1,7 +1,7 @@
-//! Patterns that make names of what is known of a container anyway.
+//! Derives names from container properties by expanding patterns.
 //!
-//! A value becomes one label of a name, whatever it has in it; only those that are names
-//! already keep their dots.
+//! A placeholder's value becomes a single DNS label, whatever it contains. Only values that are
+//! already names keep their dots.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,44 +16,42 @@ use portolan_text::words;
 use crate::model::Labels;
 use crate::model::NamingInputs;
 
-/// Names that are made by patterns.
+/// The configuration of names that are derived from patterns.
 #[derive(Clone, Debug)]
 pub struct DerivedNames {
-    /// Layer that they belong to: they take no name from anything that somebody
-    /// wrote out.
+    /// The layer of the derived names. It is separate so that they never override explicitly
+    /// configured names.
     pub layer: LayerId,
-    /// The patterns.
+    /// The patterns to expand for each container.
     pub patterns: Vec<NamePattern>,
-    /// What `{node}` stands for.
+    /// The value of the `{node}` placeholder.
     pub node: Arc<str>,
 }
 
-/// What stands in the place of a placeholder.
+/// The value of a placeholder for one container.
 enum PlaceholderValue<'a> {
-    /// A text that becomes one label, as it was written; empty if there is none.
+    /// Raw text that becomes one DNS label. Empty if the value is missing.
     Label(Cow<'a, str>),
-    /// Names, with their dots.
+    /// Names that keep their dots.
     Names(Vec<&'a str>),
 }
 
-/// A value is longer than a label of a name can be.
+/// The error that a placeholder's value is too long for a DNS label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LabelTooLong;
 
-// === impl Derived ===
-
 impl DerivedNames {
-    /// Whether a pattern has what only an inspection tells.
+    /// Returns whether any pattern needs details that only an inspection provides.
     pub(crate) fn needs_details(&self) -> bool {
         self.has(&Placeholder::Hostname) || self.has_aliases()
     }
 
-    /// Whether a pattern has the names of a container in its networks, which change.
+    /// Returns whether any pattern uses network aliases, which can change.
     pub(crate) fn has_aliases(&self) -> bool {
         self.has(&Placeholder::Alias)
     }
 
-    /// The patterns by which services of two projects may have one name.
+    /// Returns the patterns that can give services of two projects the same name.
     fn ambiguous_patterns(&self) -> impl Iterator<Item = &NamePattern> {
         let is_unclear = |pattern: &&NamePattern| {
             pattern.has(&Placeholder::Service) && !pattern.has(&Placeholder::Project)
@@ -61,15 +59,16 @@ impl DerivedNames {
         self.patterns.iter().filter(is_unclear)
     }
 
-    /// The project of a container, if there is a pattern by which a service of another one
-    /// may have the same name.
+    /// Returns a container's project if some pattern can give another project's service the same
+    /// name.
     pub(crate) fn project_if_ambiguous<'a>(&self, labels: &'a Labels) -> Option<&'a str> {
         self.ambiguous_patterns()
             .next()
             .and_then(|_| project(labels))
     }
 
-    /// The pattern that made a name of services of two projects, mended.
+    /// Returns the pattern that produced the ambiguous `name`, with `{project}` added to fix the
+    /// clash.
     pub(crate) fn suggest_pattern(&self, name: &Name) -> String {
         let lower = |text: &str| text.trim_end_matches('.').to_ascii_lowercase();
         let name = lower(&name.to_string());
@@ -82,18 +81,17 @@ impl DerivedNames {
         made_it.replace("{service}", "{service}.{project}")
     }
 
-    /// Whether a pattern has that.
     fn has(&self, placeholder: &Placeholder) -> bool {
         self.patterns.iter().any(|pattern| pattern.has(placeholder))
     }
 }
 
-/// The names that a pattern makes of a container, `most` at most: none if a value is
-/// missing, several if there are several of one.
+/// Expands a pattern into at most `limit` names for a container. A missing value gives no name, and
+/// a multi-valued one gives several.
 ///
 /// # Errors
 ///
-/// If a value is too long.
+/// Fails if a value is too long for a DNS label.
 pub(crate) fn expand(
     pattern: &NamePattern,
     facts: &NamingInputs<'_>,
@@ -130,7 +128,6 @@ pub(crate) fn expand(
     Ok(names)
 }
 
-/// What stands in the place of a placeholder.
 fn placeholder_value<'a>(
     placeholder: &Placeholder,
     facts: &NamingInputs<'a>,
@@ -174,18 +171,19 @@ fn placeholder_value<'a>(
     PlaceholderValue::Label(Cow::Borrowed(text.unwrap_or_default()))
 }
 
-/// Whether Compose made a container for one command: nobody looks for those.
+/// Returns whether Compose created the container for a single command or hook. Such containers get
+/// no derived names.
 pub(crate) fn is_one_off(labels: &Labels) -> bool {
     let is_true = |value: &String| value.eq_ignore_ascii_case("true");
     labels.get(ONE_OFF).is_some_and(is_true) || labels.contains_key(HOOK)
 }
 
-/// Whether a container is a task of Swarm.
+/// Returns whether the container is a Swarm task.
 pub(crate) fn is_task(labels: &Labels) -> bool {
     labels.contains_key(SWARM_SERVICE)
 }
 
-/// A value as a label of a name.
+/// Sanitizes a value into a lower-case DNS label.
 fn label(value: &str) -> Cow<'static, str> {
     let plain = |c: char| match c {
         '_' => '_',
@@ -196,13 +194,13 @@ fn label(value: &str) -> Cow<'static, str> {
     Cow::Owned(label.trim_matches('-').to_owned())
 }
 
-/// The project that a container belongs to.
+/// Returns the container's Compose project or Swarm stack.
 pub(crate) fn project(labels: &Labels) -> Option<&str> {
     let project = labels.get(PROJECT).or_else(|| labels.get(STACK));
     project.map(String::as_str)
 }
 
-/// The service that a container belongs to.
+/// Returns the container's Compose or Swarm service, without the stack prefix.
 fn service(labels: &Labels) -> Option<&str> {
     if let Some(service) = labels.get(SERVICE) {
         return Some(service);
@@ -213,8 +211,8 @@ fn service(labels: &Labels) -> Option<&str> {
     Some(own.unwrap_or(name))
 }
 
-/// The name of a container. While Compose recreates one, the name has twelve digits
-/// of an id before it.
+/// Returns the container's name, without the 12-digit ID prefix that Compose adds while recreating
+/// it.
 fn container<'a>(facts: &NamingInputs<'a>) -> &'a str {
     let name = facts.name;
     let own = name.split_once('_').filter(|(id, own)| {
@@ -224,7 +222,8 @@ fn container<'a>(facts: &NamingInputs<'a>) -> &'a str {
     own.map_or(name, |(_, own)| own)
 }
 
-/// The last part of an image's name, without tag and digest; an image may have none.
+/// Returns the last path segment of an image reference, without tag and digest. Returns `None` for
+/// a bare image ID.
 fn image(reference: &str) -> Option<&str> {
     let (name, _) = reference.split_once('@').unwrap_or((reference, ""));
     let last = name.rsplit('/').next()?;
@@ -232,31 +231,28 @@ fn image(reference: &str) -> Option<&str> {
     (!reference.starts_with("sha256:")).then_some(last)
 }
 
-/// Label of Compose: the service.
 const SERVICE: &str = "com.docker.compose.service";
 
-/// Label of Compose: the project.
 const PROJECT: &str = "com.docker.compose.project";
 
-/// Label of Compose: which of the service's containers it is.
+/// The Compose label with the container's replica number.
 const NUMBER: &str = "com.docker.compose.container-number";
 
-/// Label of Compose: whether the container is there for one command.
+/// The Compose label that marks a container created for a single command.
 const ONE_OFF: &str = "com.docker.compose.oneoff";
 
-/// Label of Compose: the container is there for a hook of another.
+/// The Compose label that marks a container created for another container's hook.
 const HOOK: &str = "com.docker.compose.hook";
 
-/// Label of Swarm: the stack and the service.
+/// The Swarm label with the service name, prefixed by its stack.
 const SWARM_SERVICE: &str = "com.docker.swarm.service.name";
 
-/// Label of Swarm: the stack.
 const STACK: &str = "com.docker.stack.namespace";
 
-/// Label of Swarm: service, number and id of the task.
+/// The Swarm label with the task name: service, replica number and task ID.
 const TASK: &str = "com.docker.swarm.task.name";
 
-/// Longest label of a name, in octets (RFC 1035 §2.3.4).
+/// Maximum length of a DNS label in octets (RFC 1035 §2.3.4).
 const MAX_LABEL: usize = 63;
 
 #[cfg(test)]
@@ -419,18 +415,15 @@ mod tests {
     use Placeholder::Project;
     use Placeholder::Service;
 
-    /// What stands between two labels.
     fn dot() -> PatternSegment {
         Text(".".to_owned())
     }
 
-    /// The labels that Compose gives a container.
     fn compose(project: &str, service: &str) -> Labels {
         let labels = [(PROJECT, project), (SERVICE, service), (NUMBER, "1")];
         Labels::from(labels.map(|(key, value)| (key.to_owned(), value.to_owned())))
     }
 
-    /// A container of that name.
     fn facts<'a>(labels: &'a Labels, name: &'a str) -> NamingInputs<'a> {
         NamingInputs {
             labels,
@@ -440,7 +433,6 @@ mod tests {
         }
     }
 
-    /// What a pattern makes of it.
     fn names(parts: Vec<PatternSegment>, labels: &Labels, name: &str) -> Vec<String> {
         super::expand(&NamePattern(parts), &facts(labels, name), "host-a", 9).unwrap()
     }

@@ -1,17 +1,18 @@
-//! Which addresses a label may have probed.
+//! Decides which addresses a health check from a label may probe.
 
 use std::net::IpAddr;
 
 use portolan_target::PublicAddresses;
 
-/// Where the check of a container may go.
+/// The inputs that decide which addresses a container's health check may probe.
 #[derive(Default)]
 pub(crate) struct ProbePolicy<'a> {
-    /// What `host_ip` stands for.
+    /// The addresses that `host_ip` resolves to.
     pub(crate) host_ips: &'a [IpAddr],
-    /// The public address, if it is among those: it may be a router's.
+    /// The public address, if it is among `host_ips`. It may belong to a router rather than this
+    /// host.
     pub(crate) public: Option<PublicAddresses>,
-    /// The addresses of the container, which mean something on its host only.
+    /// The container's addresses, which are valid only on its host.
     pub(crate) container: &'a [IpAddr],
     /// Whether the engine is known to be on this machine.
     pub(crate) is_local: bool,
@@ -19,7 +20,7 @@ pub(crate) struct ProbePolicy<'a> {
     pub(crate) allows_any_host: bool,
 }
 
-/// Why an address is not probed.
+/// The reason why an address is not probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ProbeRefusal {
     #[error("link-local, multicast and unspecified addresses are never checked")]
@@ -30,7 +31,8 @@ pub(crate) enum ProbeRefusal {
     TooMany,
 }
 
-/// Whether a label may have an address probed. `interfaces` are those of this machine.
+/// Checks whether a label's health check may probe `address`. `interfaces` are the addresses of
+/// this machine.
 pub(crate) fn permit(
     address: IpAddr,
     policy: &ProbePolicy<'_>,

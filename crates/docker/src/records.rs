@@ -1,4 +1,4 @@
-//! What a container asks for to rows of the table.
+//! Converts a container's label request into table rows and desired records.
 
 use std::net::IpAddr;
 
@@ -15,33 +15,28 @@ use crate::labels::LabelTarget;
 use crate::labels::PublishRequest;
 use crate::names::PackedNames;
 
-/// What a container asks for: its names, and where they point.
+/// The names that a container requests and their target, in compact form.
 ///
-/// Rows are made when they are asked for.
+/// Rows are built on demand.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerRecords {
-    /// The names.
     names: PackedNames,
-    /// How many of them somebody wrote out; patterns made the others.
+    /// The number of explicit names at the start of `names`. The rest are derived from patterns.
     explicit_count: u32,
-    /// Where they point, if not to this host.
+    /// The target of the names, or `None` for the default target.
     target: Option<Box<LabelTarget>>,
-    /// How the addresses are checked, if they are.
     check: Option<Box<LabelCheck>>,
-    /// TTL, if not the common one.
+    /// The TTL in seconds, or `None` for the configured one.
     ttl: Option<u32>,
-    /// What other servers are told, if they are.
+    /// The request to publish names to external DNS servers, if any.
     published: Option<Box<PublishRequest>>,
-    /// Whether a label forbids that they are told anything.
+    /// Whether a label forbids publishing any of the names.
     is_publish_disabled: bool,
-    /// Whether there are rows or something is published, as soon as this host has an address.
+    /// Whether there will be rows or published records, provided that this host has an address.
     has_rows: bool,
 }
 
-// === impl Records ===
-
 impl ContainerRecords {
-    /// Takes a request over.
     pub(crate) fn new(request: &LabelRequest) -> Self {
         let points = match &request.target {
             Some(LabelTarget::Addresses(addresses)) => !addresses.is_empty(),
@@ -66,17 +61,17 @@ impl ContainerRecords {
         }
     }
 
-    /// The names.
     pub(crate) fn names(&self) -> &PackedNames {
         &self.names
     }
 
-    /// Whether there are rows or something is published, as soon as this host has an address.
+    /// Returns whether there will be rows or published records, provided that this host has an
+    /// address.
     pub(crate) fn has_rows(&self) -> bool {
         self.has_rows
     }
 
-    /// Whether the names may point to this host.
+    /// Returns whether the names may point to this host.
     pub(crate) fn follows_host(&self) -> bool {
         let target = self.target.as_deref();
         matches!(
@@ -105,12 +100,12 @@ impl ContainerRecords {
         )
     }
 
-    /// How the addresses are checked, if they are.
     pub(crate) fn check(&self) -> Option<&LabelCheck> {
         self.check.as_deref()
     }
 
-    /// What stands in the place of this host's addresses, if the label names the public one.
+    /// Returns the addresses to use instead of the host's if the target label names the public
+    /// address.
     pub(crate) fn public(&self, config: &DockerConfig) -> Option<Vec<IpAddr>> {
         match self.target.as_deref() {
             Some(LabelTarget::Public(targets)) => Some(config.public.borrow().resolve(targets)),
@@ -118,7 +113,7 @@ impl ContainerRecords {
         }
     }
 
-    /// Whether the public address, where names point to it, is that of both families.
+    /// Returns whether the names point to `wan`, the public address of both families.
     pub(crate) fn is_wan(&self, config: &DockerConfig) -> bool {
         match self.target.as_deref() {
             Some(LabelTarget::Public(targets)) => {
@@ -129,7 +124,7 @@ impl ContainerRecords {
         }
     }
 
-    /// The network that the container's label asks for, if it does.
+    /// Returns the network that the target label names, if any.
     pub(crate) fn requested_network(&self) -> Option<&str> {
         match self.target.as_deref() {
             Some(LabelTarget::Own(networks)) => networks.first().map(String::as_str),
@@ -137,8 +132,8 @@ impl ContainerRecords {
         }
     }
 
-    /// The networks in which the container's own address is looked for, if the names
-    /// point there.
+    /// Returns the networks in which to look up the container's own address, or `None` if the names
+    /// point elsewhere.
     pub(crate) fn own_networks<'a>(&'a self, config: &'a DockerConfig) -> Option<&'a [String]> {
         match self.target.as_deref() {
             Some(LabelTarget::Own(networks)) => Some(networks),
@@ -147,45 +142,43 @@ impl ContainerRecords {
         }
     }
 
-    /// Whether patterns made some of the names.
+    /// Returns whether any name is derived from a pattern.
     pub(crate) fn has_derived(&self) -> bool {
         self.derived().next().is_some()
     }
 
-    /// The rows of names that somebody wrote out.
+    /// Builds the rows of the explicit names.
     pub(crate) fn rows(&self, config: &DockerConfig, host_ips: &[IpAddr]) -> Vec<RecordRow> {
         let mut rows = self.forward_rows(|| self.written(), config, host_ips);
         rows.extend(self.reverse_rows(self.written(), config, host_ips));
         rows
     }
 
-    /// The rows of names that patterns made.
+    /// Builds the rows of the derived names.
     pub(crate) fn derived_rows(
         &self,
         config: &DockerConfig,
         host_ips: &[IpAddr],
     ) -> Vec<RecordRow> {
         let mut rows = self.forward_rows(|| self.derived(), config, host_ips);
-        // Where a name that somebody wrote out has reverse records, others are never seen.
+        // The PTR records of an explicit name would shadow those of derived names.
         if self.written().all(|name| name.is_wildcard()) {
             rows.extend(self.reverse_rows(self.derived(), config, host_ips));
         }
         rows
     }
 
-    /// The names that somebody wrote out.
     fn written(&self) -> impl Iterator<Item = Name> {
         let written = usize::try_from(self.explicit_count).unwrap_or(usize::MAX);
         self.names.iter().take(written)
     }
 
-    /// The names that patterns made.
     pub(crate) fn derived(&self) -> impl Iterator<Item = Name> {
         let written = usize::try_from(self.explicit_count).unwrap_or(usize::MAX);
         self.names.iter().skip(written)
     }
 
-    /// What each name has.
+    /// Returns the record data that all names share.
     pub(crate) fn data(&self, host_ips: &[IpAddr]) -> Vec<Rdata> {
         if let Some(LabelTarget::Alias(name)) = self.target.as_deref() {
             return vec![Rdata::Cname(name.clone())];
@@ -194,8 +187,8 @@ impl ContainerRecords {
         addresses.copied().map(Rdata::from).collect()
     }
 
-    /// What other servers are told. A name that labels of external-dns have is told as they
-    /// have it.
+    /// Builds the desired records that labels request. For a name in an external-dns label, that
+    /// label's options apply.
     pub(crate) fn desired_records(&self, host_ips: &[IpAddr]) -> Vec<DesiredRecord> {
         let Some(published) = &self.published else {
             return Vec::new();
@@ -238,7 +231,7 @@ impl ContainerRecords {
         named.chain(others).collect()
     }
 
-    /// The names that are answered here, for publishers of all names.
+    /// Builds desired records for all served names, for publishers that do not require a label.
     pub(crate) fn unlabelled_desired_records(
         &self,
         host_ips: &[IpAddr],
@@ -261,7 +254,7 @@ impl ContainerRecords {
             })
     }
 
-    /// The addresses that names point to; none for an alias.
+    /// Returns the addresses that the names point to. Empty for an alias.
     fn addresses<'a>(&'a self, host_ips: &'a [IpAddr]) -> &'a [IpAddr] {
         match self.target.as_deref() {
             Some(LabelTarget::Alias(_)) => &[],
@@ -272,7 +265,7 @@ impl ContainerRecords {
         }
     }
 
-    /// The rows of some names: each with each address, or as an alias.
+    /// Builds one row per name and address, or a CNAME row per name.
     fn forward_rows<I: Iterator<Item = Name>>(
         &self,
         names: impl Fn() -> I,
@@ -295,8 +288,7 @@ impl ContainerRecords {
         rows
     }
 
-    /// The rows that lead from each address back to the first of some names that is no
-    /// wildcard.
+    /// Builds a PTR row from each address to the first of `names` that is not a wildcard.
     fn reverse_rows(
         &self,
         mut names: impl Iterator<Item = Name>,

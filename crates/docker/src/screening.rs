@@ -1,4 +1,4 @@
-//! Decides which of the names that a container or service asks for are served.
+//! Decides which of the names that a container or service requests are served.
 //!
 //! A container inherits the labels and variables of its image, so the operator may never have seen
 //! them. Every name passes through [`read`], whichever label, variable or pattern it comes from.
@@ -20,7 +20,7 @@ enum TargetLocation {
     Elsewhere,
 }
 
-/// Reads what a container or service asks for, without the names that are not allowed.
+/// Parses what a container or service requests, and removes the names that are not allowed.
 pub(crate) fn read(facts: NamingInputs<'_>, config: &DockerConfig) -> LabelRequest {
     let mut request = labels::read(facts, config.label_options());
     let zones = &config.allowed_zones;
@@ -86,7 +86,7 @@ fn destination(target: Option<&LabelTarget>, config: &DockerConfig) -> TargetLoc
         let address = address.to_canonical();
         address.is_loopback() || config.host_ips.borrow().contains(&address)
     };
-    // An image cannot choose what `wan` stands for.
+    // An image cannot choose the address that `wan` resolves to.
     let is_host_or_wan = |target: &portolan_target::AddressTarget| match target {
         portolan_target::AddressTarget::Fixed(address) => is_host(address),
         _ => true,

@@ -1,10 +1,10 @@
-//! One connection to an engine: subscribe, list, then follow.
+//! One connection to an engine: subscribe to events, list the containers, then follow events.
 //!
-//! The subscription stands before the list is asked for, and events are obeyed
-//! from then on, also while the list is under way; [`Inventory`] sees to it
-//! that an old picture does not undo what they said.
+//! The subscription is established before the list is requested, and events are applied from then
+//! on, even while the list is pending. [`ContainerInventory`] makes sure that an older list does
+//! not undo them.
 //!
-//! [`Inventory`]: crate::inventory::Inventory
+//! [`ContainerInventory`]: crate::inventory::ContainerInventory
 
 mod inspections;
 mod lists;
@@ -39,25 +39,23 @@ use crate::watcher::EngineWatcher;
 use crate::watcher::SessionEnd;
 use crate::watcher::host_ips_changed;
 
-/// How long an engine may keep silent before that is reported. It is waited
-/// for on: one that is starting accepts connections before it answers.
+/// The time after which an unresponsive engine is reported. The wait continues, because a starting
+/// engine accepts connections before it responds.
 const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the answer to `/events` may take to begin before the list is asked
-/// for anyway: a proxy may hold it back until there is an event.
+/// The time to wait for the response to `/events` before requesting the list anyway. A proxy may
+/// hold the response back until the first event.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How many lists in a row may fail before the connection is given up.
+/// The number of consecutive failed lists after which the connection is dropped.
 const MAX_LIST_FAILURES: u32 = 3;
 
 /// Delay before a failed or unusable list is fetched again.
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-// === impl Watcher ===
-
 impl EngineWatcher {
-    /// Follows the engine over one connection, until that is lost. The watch
-    /// on the engine's socket ends when the connection is in step.
+    /// Follows the engine over one connection until that is lost. Drops the socket watch once a
+    /// list has arrived.
     pub(crate) async fn session(
         &mut self,
         watch: &mut Option<SocketWatch>,
@@ -119,7 +117,7 @@ impl EngineWatcher {
         }
     }
 
-    /// Waits until the engine answers.
+    /// Waits until the engine responds to a ping.
     async fn await_answer(&mut self, client: &EngineClient) -> Result<(), SessionEnd> {
         let mut ping = Box::pin(client.ping());
         if let Ok(answer) = self.drive(timeout(UNRESPONSIVE_TIMEOUT, &mut ping)).await? {
@@ -129,7 +127,8 @@ impl EngineWatcher {
         Ok(self.drive(ping).await??)
     }
 
-    /// Waits until the subscription stands. An event may come first.
+    /// Waits until the subscription is established. Returns the first event if that arrives
+    /// earlier.
     async fn subscribe(
         &mut self,
         client: &EngineClient,
@@ -139,7 +138,7 @@ impl EngineWatcher {
         let first = async {
             tokio::select! {
                 biased;
-                // Asking for an event is what sends the request.
+                // Polling the stream is what sends the request.
                 event = events.next() => Some(event),
                 () = subscribed.notified() => None,
                 () = tokio::time::sleep(SUBSCRIBE_TIMEOUT) => None,
@@ -151,7 +150,6 @@ impl EngineWatcher {
         }
     }
 
-    /// Takes an event.
     async fn on_event(
         &mut self,
         event: ContainerEvent,
@@ -165,7 +163,6 @@ impl EngineWatcher {
         Ok(())
     }
 
-    /// Takes an inspection.
     async fn on_inspected(
         &mut self,
         (ticket, outcome, error): CompletedInspection,
@@ -175,7 +172,7 @@ impl EngineWatcher {
         if let Some(error) = error {
             self.sink.count_error();
             let config = &self.config;
-            // A list has everything else that an inspection would tell.
+            // A list provides everything else that an inspection would.
             if error.status() == Some(403) && (config.needs_details() || config.healthy_only) {
                 let problem = problems::inspections_refused(&config.endpoint);
                 self.reporter.raise_with(problem, |problem| {
@@ -201,7 +198,6 @@ impl EngineWatcher {
         self.apply_actions(actions, lists, inspections).await
     }
 
-    /// Takes a list.
     async fn on_list(
         &mut self,
         list: Result<ContainerList, EngineError>,
@@ -232,7 +228,7 @@ impl EngineWatcher {
         if actions.relist {
             return self.apply_actions(actions, lists, inspections).await;
         }
-        // The very first sync is complete when it is known who is healthy.
+        // The first sync is complete only after its inspections, such as for health, have finished.
         self.awaits_inspections = !self.was_synced && !actions.inspect.is_empty();
         if self.awaits_inspections {
             return self.apply_actions(actions, lists, inspections).await;
@@ -240,7 +236,7 @@ impl EngineWatcher {
         self.complete_sync(actions, lists, inspections).await
     }
 
-    /// Does what completes a sync.
+    /// Completes a sync and carries out its actions.
     async fn complete_sync(
         &mut self,
         mut actions: InventoryActions,
@@ -260,7 +256,7 @@ impl EngineWatcher {
         Ok(())
     }
 
-    /// The connection is in step with the engine.
+    /// Ends any outage and logs that this connection has synced.
     fn on_synced(&mut self) {
         if std::mem::replace(&mut self.was_synced, true) {
             self.sink.count_reconnect();
@@ -274,7 +270,7 @@ impl EngineWatcher {
         tracing::info!(plugin, %endpoint, "synced {containers} containers with DNS records");
     }
 
-    /// Does what the inventory decided: the table first, words later.
+    /// Carries out the inventory's actions. The table is updated before anything is logged.
     async fn apply_actions(
         &mut self,
         mut actions: InventoryActions,
@@ -290,7 +286,7 @@ impl EngineWatcher {
         if !self.inventory.has_refusals() {
             self.reporter.retain(INSPECTION_FAILS, |_| false);
         }
-        // What is there from the start is summed up.
+        // The containers of the first sync are logged as a summary.
         let notices = self.inventory.filter_notices(actions.notices);
         self.sink.log_notices(notices, !self.was_synced);
         self.sink
@@ -299,8 +295,8 @@ impl EngineWatcher {
     }
 }
 
-/// From when on events are asked for: an engine begins its answer an instant
-/// before the subscription stands. Only where its clock is ours.
+/// Returns the `since` parameter for `/events`, needed because an engine starts its response just
+/// before the subscription is active. `None` for a remote engine, whose clock may differ.
 fn events_since(endpoint: &EngineEndpoint) -> Option<String> {
     let time = unix_time();
     let is_local = endpoint.socket_path().is_some();

@@ -1,5 +1,4 @@
-//! Where decisions leave: changes to the table, words to the log, numbers to
-//! the metrics.
+//! The outputs of a Docker source: changes to the record table, log lines and metrics.
 
 use std::sync::Arc;
 
@@ -22,65 +21,55 @@ use crate::model::EventAction;
 use crate::model::WorkloadKind;
 use crate::names::PackedNames;
 
-/// How many names a log line shows.
+/// Maximum number of names in a log line.
 const MAX_LOGGED_NAMES: usize = 10;
 
-/// Where decisions leave.
+/// The destination of one engine's table changes, desired records, log lines and metrics.
 #[derive(Debug)]
 pub(crate) struct OutputSink {
-    /// The engine, for metrics and logs.
+    /// The engine's endpoint, for metrics and logs.
     endpoint: String,
-    /// To the table.
     changes: mpsc::Sender<ChangeBatch>,
-    /// To publishers.
     desired: Option<DesiredState>,
-    /// Numbers.
     metrics: DockerMetrics,
-    /// How far the first sync has come.
     state: Arc<watch::Sender<InitialSyncState>>,
-    /// Whether the engine is in reach.
+    /// Whether the engine is connected.
     connected: watch::Sender<bool>,
     host_users: watch::Sender<usize>,
-    /// What this engine adds to the gauges.
+    /// This engine's current contribution to the shared gauges.
     share: GaugeContribution,
     faults: FaultReport,
 }
 
-/// How far the first sync has come.
+/// The progress of the first sync with an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InitialSyncState {
-    /// It is under way.
+    /// The first sync is in progress.
     Starting,
-    /// It is done, and visible to queries.
+    /// The first sync is complete and visible to queries.
     Synced,
-    /// The first attempt failed, and that was reported; others follow.
+    /// The first attempt failed and was reported. Retries follow.
     Failed,
 }
 
-/// What one engine adds to gauges that others may share, before and after a
-/// reload too.
+/// One engine's contribution to gauges that are shared with other engines, also across a reload.
 #[derive(Clone, Copy, Debug, Default)]
 struct GaugeContribution {
-    /// One if connected.
+    /// 1 if connected, otherwise 0.
     connected: i64,
-    /// Containers with names.
     containers: i64,
-    /// Names.
     names: i64,
-    /// Containers with labels that cannot be used.
+    /// The number of containers with invalid labels.
     mislabeled: i64,
     /// Whether some name points to this host.
     uses_host: bool,
 }
 
-/// Nobody takes changes any more.
+/// The error that the record table's channel is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TableClosed;
 
-// === impl Outlet ===
-
 impl OutputSink {
-    /// An outlet for one engine.
     pub(crate) fn new(
         config: &DockerConfig,
         changes: mpsc::Sender<ChangeBatch>,
@@ -101,12 +90,12 @@ impl OutputSink {
             share: GaugeContribution::default(),
             faults: FaultReport::default(),
         };
-        // The series exist from the start.
+        // Create the series right away, so that they are exported from the start.
         sink.apply_contribution(GaugeContribution::default());
         sink
     }
 
-    /// Hands wishes to publishers.
+    /// Passes desired records on to the publishers, leaving the vector empty.
     pub(crate) fn send_desired(&self, desired: &mut Vec<(RecordSource, Vec<DesiredRecord>)>) {
         for (source, desired) in desired.drain(..) {
             if let Some(all) = &self.desired {
@@ -115,11 +104,11 @@ impl OutputSink {
         }
     }
 
-    /// Hands changes to the table. Cancel safe: all of them, or none.
+    /// Sends changes to the record table. Cancel safe: sends all of them or none.
     ///
     /// # Errors
     ///
-    /// If nobody takes them.
+    /// Fails if the table's channel is closed.
     pub(crate) async fn send(&self, changes: Vec<SourceChange>) -> Result<(), TableClosed> {
         if changes.is_empty() {
             return Ok(());
@@ -133,12 +122,12 @@ impl OutputSink {
             .map_err(|_| TableClosed)
     }
 
-    /// Hands the last changes of the first sync to the table, and declares it
-    /// done once they, and all before them, are visible.
+    /// Sends the last changes of the first sync, and marks the sync as complete once they and all
+    /// earlier changes are visible.
     ///
     /// # Errors
     ///
-    /// If nobody takes them.
+    /// Fails if the table's channel is closed.
     pub(crate) async fn send_first(&self, changes: Vec<SourceChange>) -> Result<(), TableClosed> {
         let state = Arc::clone(&self.state);
         let published = Box::new(move || {
@@ -151,7 +140,8 @@ impl OutputSink {
         self.changes.send(batch).await.map_err(|_| TableClosed)
     }
 
-    /// Says what people want to know. What `is_initial` will be summed up.
+    /// Logs notices. If `is_initial` is set, started containers are logged at debug level, because
+    /// a summary follows.
     pub(crate) fn log_notices(&self, notices: Vec<ServingNotice>, is_initial: bool) {
         for notice in notices {
             match notice {
@@ -167,7 +157,6 @@ impl OutputSink {
         }
     }
 
-    /// Says one thing of a container or a service.
     fn log_notice(&self, kind: WorkloadKind, notice: ServingNotice) {
         let endpoint = self.endpoint.as_str();
         match notice {
@@ -189,7 +178,6 @@ impl OutputSink {
         }
     }
 
-    /// Counts an event.
     pub(crate) fn count_event(&self, action: EventAction) {
         self.metrics.legacy_events.inc();
         self.metrics
@@ -198,7 +186,6 @@ impl OutputSink {
             .inc();
     }
 
-    /// Counts a failure.
     pub(crate) fn count_error(&self) {
         self.metrics.sync_errors.inc();
     }
@@ -208,7 +195,7 @@ impl OutputSink {
         self.metrics.reconnects.inc();
     }
 
-    /// Notes when a list was taken over, as a Unix time.
+    /// Records the Unix time at which a list was applied.
     pub(crate) fn set_last_sync(&self, seconds: f64) {
         self.metrics.last_sync.set(seconds);
     }
@@ -233,7 +220,7 @@ impl OutputSink {
         self.share = share;
     }
 
-    /// Notes that the first attempt failed.
+    /// Marks the first sync as failed if it is still in progress.
     pub(crate) fn first_attempt_failed(&self) {
         self.state.send_if_modified(|state| {
             let is_first = *state == InitialSyncState::Starting;
@@ -244,7 +231,7 @@ impl OutputSink {
         });
     }
 
-    /// Adds to the gauges what changed since the last time.
+    /// Adds the difference between the new and the current contribution to the gauges.
     fn apply_contribution(&self, share: GaugeContribution) {
         let endpoint = [self.endpoint.as_str()];
         let old = self.share;
@@ -270,7 +257,7 @@ impl Drop for OutputSink {
     }
 }
 
-/// Names for a log line: the first ones, and how many more there are.
+/// Formats the first few names for a log line, followed by the number of omitted ones.
 fn format_names(names: &PackedNames) -> String {
     let plain = |name: Name| name.to_string().trim_end_matches('.').to_owned();
     let first: Vec<String> = names.iter().take(MAX_LOGGED_NAMES).map(plain).collect();

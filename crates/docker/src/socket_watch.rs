@@ -1,8 +1,8 @@
-//! Notices that a Unix socket has been created anew.
+//! Detects that a Unix socket has been recreated.
 //!
-//! An engine that comes back binds a new socket. Watching the directory wakes
-//! us at once; looking at the file every quarter of a second does so where
-//! directories cannot be watched (network and overlay file systems).
+//! A restarted engine binds a new socket. A watch on the directory detects that immediately.
+//! Polling every 250 ms covers file systems that cannot be watched, such as network and overlay
+//! file systems.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
@@ -16,37 +16,33 @@ use notify::RecursiveMode;
 use notify::Watcher as _;
 use tokio::sync::Notify;
 
-/// How often the file is looked at, whatever the directory watch says.
+/// The interval at which the file is checked, regardless of the directory watch.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Watches one socket. Exists only while the engine is away.
+/// A watch for the recreation of one socket file. It exists only while the engine is unreachable.
 #[derive(Debug)]
 pub(crate) struct SocketWatch {
-    /// The socket.
     path: PathBuf,
-    /// What the last attempt to connect found.
+    /// The socket file that the last connection attempt found.
     seen: Option<FileIdentity>,
-    /// Rung when the directory changes.
+    /// Notified when the directory changes.
     changed: Arc<Notify>,
-    /// Keeps the directory watch alive; there may be none.
+    /// Keeps the directory watch alive. `None` if the directory cannot be watched.
     _watcher: Option<RecommendedWatcher>,
 }
 
-/// What tells one socket file from its successor under the same path.
+/// The metadata that distinguishes a socket file from a later one at the same path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct FileIdentity {
-    /// Device.
     device: u64,
-    /// Inode; a file system may use one again at once.
+    /// The inode number, which a file system may reuse immediately.
     inode: u64,
     /// Change time in seconds and nanoseconds.
     changed: (i64, i64),
 }
 
-// === impl SocketWatch ===
-
 impl SocketWatch {
-    /// Watches `path`. What is there now counts as seen.
+    /// Starts watching `path`. A socket that already exists counts as seen.
     pub(crate) fn new(path: &Path) -> Self {
         let changed = Arc::new(Notify::new());
         let watcher = watch_directory(path, &changed);
@@ -60,12 +56,11 @@ impl SocketWatch {
         watch
     }
 
-    /// Takes what is there now as seen, before an attempt to connect to it.
+    /// Marks the current socket file as seen. Call this before each connection attempt.
     pub(crate) fn mark_seen(&mut self) {
         self.seen = identity(&self.path);
     }
 
-    /// Whether the socket is there.
     pub(crate) fn exists(&self) -> bool {
         identity(&self.path).is_some()
     }
@@ -90,7 +85,7 @@ impl SocketWatch {
     }
 }
 
-/// Rings `changed` when something happens in the directory of `path`.
+/// Notifies `changed` on every event in the directory of `path`.
 fn watch_directory(path: &Path, changed: &Arc<Notify>) -> Option<RecommendedWatcher> {
     let signal = Arc::clone(changed);
     let on_event = move |_: notify::Result<notify::Event>| signal.notify_one();
@@ -101,17 +96,14 @@ fn watch_directory(path: &Path, changed: &Arc<Notify>) -> Option<RecommendedWatc
     Some(watcher)
 }
 
-/// What is at `path` now.
+/// Returns the identity of the file at `path`, if it exists.
 fn identity(path: &Path) -> Option<FileIdentity> {
     std::fs::metadata(path)
         .ok()
         .map(|metadata| FileIdentity::new(&metadata))
 }
 
-// === impl Identity ===
-
 impl FileIdentity {
-    /// Of a file.
     fn new(metadata: &Metadata) -> Self {
         Self {
             device: metadata.dev(),

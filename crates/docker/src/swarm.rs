@@ -1,6 +1,6 @@
-//! The answers of a Swarm manager to `/services`, `/tasks` and `/nodes`, put together.
+//! Parses and joins a Swarm manager's responses to `/services`, `/tasks` and `/nodes`.
 //!
-//! The variables of services are never read: they hold passwords.
+//! The environment variables of services are never read, because they hold passwords.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -15,44 +15,42 @@ use crate::model::ProcessState;
 use crate::network::ContainerNetworks;
 use crate::pattern::project;
 
-/// A service, and where its tasks run.
+/// A Swarm service with its running tasks.
 #[derive(Debug)]
 pub(crate) struct SwarmService {
-    /// Its id, name and labels. It has a process while one of its tasks runs.
+    /// The service's ID, name and labels. It counts as running while one of its tasks runs.
     pub(crate) observed: ObservedContainer,
-    /// Whether only the nodes of its tasks reach it: it publishes a port with `mode=host`,
-    /// or is in the network of the host.
+    /// Whether the service is reachable only on the nodes of its tasks, because it publishes a port
+    /// with `mode=host` or uses the host network.
     pub(crate) is_bound_to_nodes: bool,
     /// The tasks that run.
     pub(crate) tasks: Vec<SwarmTask>,
 }
 
-/// A task that runs.
+/// A running task of a Swarm service.
 #[derive(Debug)]
 pub(crate) struct SwarmTask {
-    /// The address of its node, if the manager knows one.
+    /// The address of the task's node, if the manager knows one.
     pub(crate) node: Option<IpAddr>,
-    /// Its networks, without that of the routing mesh.
+    /// The task's networks, excluding the ingress network.
     pub(crate) networks: ContainerNetworks,
 }
 
-/// A service, a task, a node or a network, as far as it matters. The four have one shape,
-/// and each leaves out the fields of the others.
+/// The relevant fields of a Swarm service, task, node or network. All four share this struct, and
+/// each omits the fields of the others.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct SwarmObjectJson {
-    /// Its id.
     #[serde(rename = "ID")]
     id: String,
-    /// What was asked for.
     #[serde(default)]
     spec: SwarmSpecJson,
-    /// How a task or a node is.
+    /// The status of a task or node.
     #[serde(default)]
     status: SwarmStatusJson,
-    /// How a node is as a manager.
+    /// The status of a node in its role as a manager.
     manager_status: Option<SwarmStatusJson>,
-    /// How a service is reached.
+    /// The published ports of a service.
     endpoint: Option<ServiceEndpointJson>,
     /// The service of a task.
     #[serde(default, rename = "ServiceID")]
@@ -64,33 +62,31 @@ struct SwarmObjectJson {
     networks_attachments: Option<Vec<TaskAttachmentJson>>,
 }
 
-/// What was asked for.
+/// The `SwarmSpecJson` of a Swarm object: its user-defined settings.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct SwarmSpecJson {
     /// The name; in a stack, `STACK_NAME`.
     name: String,
-    /// The labels.
     labels: Option<Labels>,
-    /// Whether a network is that of the routing mesh.
+    /// Whether a network is the ingress network of the routing mesh.
     ingress: bool,
 }
 
-/// How a task or a node is.
+/// The status of a Swarm task or node.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct SwarmStatusJson {
-    /// Its state, in one word.
+    /// The state as a word, such as `running` or `down`.
     state: String,
-    /// The address of a node; of a manager, with its port.
+    /// The address of a node. In a manager status it includes the port.
     addr: String,
 }
 
-/// How a service is reached.
+/// The published ports of a Swarm service.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct ServiceEndpointJson {
-    /// The ports that it publishes.
     ports: Option<Vec<PublishedPortJson>>,
 }
 
@@ -98,26 +94,25 @@ struct ServiceEndpointJson {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct PublishedPortJson {
-    /// `ingress` if every node has it, `host` if those with a task have.
+    /// `ingress` if every node publishes the port, `host` if only nodes with a task do.
     publish_mode: Option<String>,
 }
 
-/// A task in a network.
+/// A Swarm task's attachment to a network.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct TaskAttachmentJson {
-    /// The network.
     network: SwarmObjectJson,
-    /// The addresses of the task, each with the length of its prefix.
+    /// The task's addresses in CIDR notation.
     addresses: Option<Vec<String>>,
 }
 
-/// Reads the three answers. They are of three moments: a task of an unknown service or
-/// node is left out.
+/// Parses and joins the three responses. They are not one atomic snapshot, so tasks of unknown
+/// services or nodes are skipped.
 ///
 /// # Errors
 ///
-/// If one is not the list that was asked for.
+/// Fails if a response is not the expected JSON list.
 pub(crate) fn parse_services(
     services: &[u8],
     tasks: &[u8],
@@ -150,10 +145,8 @@ pub(crate) fn parse_services(
     Ok(found.into_values().collect())
 }
 
-// === impl Service ===
-
 impl SwarmService {
-    /// A service without tasks.
+    /// Creates a service without tasks.
     fn new(object: SwarmObjectJson) -> Self {
         let ports = object.endpoint.and_then(|it| it.ports).unwrap_or_default();
         Self {
@@ -176,7 +169,7 @@ impl SwarmService {
         }
     }
 
-    /// Adds a task that runs on the node with that address.
+    /// Adds a running task whose node has the address `node`.
     fn add_task(&mut self, task: SwarmObjectJson, node: Option<IpAddr>) {
         let mut networks =
             ContainerNetworks::default().with_project(project(&self.observed.labels));
@@ -193,8 +186,8 @@ impl SwarmService {
     }
 }
 
-/// The address of a node. A manager may say `0.0.0.0` or a loopback address of itself: then
-/// the one counts at which other managers reach it.
+/// Returns a node's address. If a manager reports `0.0.0.0` or a loopback address for itself, uses
+/// the address at which other managers reach it.
 fn node_address(node: &SwarmObjectJson) -> Option<IpAddr> {
     let as_manager = node
         .manager_status

@@ -19,25 +19,23 @@ use crate::watcher::EngineWatcher;
 #[derive(Debug)]
 pub struct DockerTask;
 
-/// What is known of a task from outside.
+/// A handle for observing a running `DockerTask`.
 #[derive(Clone, Debug)]
 pub struct DockerHandle {
-    /// How far the first sync has come.
+    /// The progress of the first sync.
     pub ready: watch::Receiver<InitialSyncState>,
-    /// Whether the engine is in reach, and what is served is what it has.
+    /// Whether the engine is connected and the served records are in sync with it.
     pub connected: watch::Receiver<bool>,
-    /// Tells people about the containers of the engine.
+    /// Explains why the engine's containers do or do not have a name.
     pub explainer: DockerExplainer,
 }
 
-// === impl DockerTask ===
-
 impl DockerTask {
-    /// Follows the engine of `config` until `cancel` is cancelled or the
-    /// receiver of `changes` is gone. Rows are left as they are then.
+    /// Follows the engine of `config` until `cancel` is cancelled or the receiver of `changes` is
+    /// dropped. The rows then stay in the table.
     ///
-    /// [`SyncState::Synced`] waits for the `published` call of the batch with
-    /// the first list.
+    /// [`InitialSyncState::Synced`] is reached once the `published` callback of the first list's
+    /// batch has run.
     pub fn spawn(
         config: DockerConfig,
         changes: mpsc::Sender<ChangeBatch>,

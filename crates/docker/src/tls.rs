@@ -1,6 +1,5 @@
-//! TLS to a remote Docker Engine, as the Docker client does it: the engine's
-//! certificate is verified against `ca.pem` alone, and `cert.pem` with
-//! `key.pem` say who we are.
+//! TLS to a remote Docker Engine, configured like the Docker client: the engine's certificate is
+//! verified against `ca.pem` only, and `cert.pem` and `key.pem` are our client identity.
 
 use std::path::Path;
 
@@ -8,15 +7,15 @@ use portolan_transport::CertificateError;
 use portolan_transport::IdentityPaths;
 use tokio_rustls::rustls::ClientConfig;
 
-/// Reads the certificates in `directory`.
+/// Builds a TLS configuration from the certificates in `directory`.
 ///
 /// # Errors
 ///
-/// If a file is missing or cannot be used; the error names it.
+/// Fails, naming the file, if a file is missing or invalid.
 pub(crate) fn client_config(directory: &Path) -> Result<ClientConfig, CertificateError> {
     let authorities = portolan_transport::authorities(&directory.join("ca.pem"))?;
     let (certificate, key) = (directory.join("cert.pem"), directory.join("key.pem"));
-    // An engine may not ask who we are. Half an identity is a mistake, and is told.
+    // The client certificate is optional, but having only one of its two files is an error.
     let identity = (certificate.exists() || key.exists()).then_some(IdentityPaths {
         certificate: &certificate,
         key: &key,

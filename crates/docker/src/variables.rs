@@ -1,6 +1,6 @@
-//! Variables of a container that nginx-proxy reads.
+//! Parses the environment variables that nginx-proxy reads.
 //!
-//! The others may be passwords: they are passed over where they stand, and never kept.
+//! Other variables may be passwords, so they are skipped during parsing and never stored.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use serde::Deserializer;
 use serde::de::SeqAccess;
 use serde::de::Visitor;
 
-/// The variables that name a container.
+/// The nginx-proxy environment variables of a container.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct NginxProxyVariables {
     /// `VIRTUAL_HOST`.
@@ -20,17 +20,17 @@ pub(crate) struct NginxProxyVariables {
     multiports: Option<String>,
 }
 
-/// The map with routes of several ports cannot be read.
+/// The error that `VIRTUAL_HOST_MULTIPORTS` is not a valid YAML map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InvalidHostMap;
 
-/// Reads a list of variables.
+/// A serde visitor that picks the nginx-proxy variables out of a container's environment.
 struct EnvironmentVisitor;
 
-/// One variable of a list.
+/// One `NAME=value` entry of an environment, or `None` if it is not an nginx-proxy variable.
 struct EnvironmentEntry(Option<(NginxVariableName, String)>);
 
-/// The names of the variables that matter.
+/// The name of an environment variable that nginx-proxy reads.
 #[derive(Clone, Copy)]
 enum NginxVariableName {
     /// `VIRTUAL_HOST`.
@@ -39,10 +39,8 @@ enum NginxVariableName {
     Multiports,
 }
 
-// === impl Variables ===
-
 impl NginxProxyVariables {
-    /// The variable that the hosts are taken from.
+    /// Returns the name of the variable that provides the hosts.
     pub(crate) fn key(&self) -> &'static str {
         match self.multiports {
             Some(_) => "VIRTUAL_HOST_MULTIPORTS",
@@ -50,11 +48,11 @@ impl NginxProxyVariables {
         }
     }
 
-    /// The hosts of the container, as they were written.
+    /// Returns the container's hosts as written.
     ///
     /// # Errors
     ///
-    /// If they stand in a map that cannot be read. The proxy has no route then either.
+    /// Fails if `VIRTUAL_HOST_MULTIPORTS` is invalid. nginx-proxy then has no route either.
     pub(crate) fn hosts(&self) -> Result<Vec<String>, InvalidHostMap> {
         match (&self.multiports, &self.virtual_host) {
             (Some(map), _) => keys(map),
@@ -75,8 +73,6 @@ impl<'de> Deserialize<'de> for NginxProxyVariables {
         deserializer.deserialize_any(EnvironmentVisitor)
     }
 }
-
-// === impl Each ===
 
 impl<'de> Visitor<'de> for EnvironmentVisitor {
     type Value = NginxProxyVariables;
@@ -104,11 +100,9 @@ impl<'de> Visitor<'de> for EnvironmentVisitor {
     }
 }
 
-// === impl Variable ===
-
 impl<'de> Deserialize<'de> for EnvironmentEntry {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        /// Reads a variable without keeping others.
+        /// A serde visitor that parses one entry without copying irrelevant ones.
         struct EnvironmentEntryVisitor;
 
         impl Visitor<'_> for EnvironmentEntryVisitor {
@@ -133,7 +127,7 @@ impl<'de> Deserialize<'de> for EnvironmentEntry {
     }
 }
 
-/// The keys of a map in YAML, of which JSON is a part.
+/// Returns the top-level keys of a YAML or JSON map.
 fn keys(text: &str) -> Result<Vec<String>, InvalidHostMap> {
     let (mut keys, mut depth, mut is_key) = (Vec::new(), 0_usize, true);
     for event in Parser::new_from_str(text) {

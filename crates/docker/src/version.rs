@@ -1,8 +1,7 @@
-//! Which version of its API an engine is asked in.
+//! Negotiates the API version to use with an engine.
 //!
-//! The version stands at the beginning of a path, as in
-//! `/v1.53/containers/json`. Docker has announced to drop paths without one,
-//! and proxies let paths with a version pass, paths without, or both.
+//! The version is a path prefix, as in `/v1.53/containers/json`. Docker has deprecated paths
+//! without one, and proxies may allow versioned paths, unversioned paths or both.
 
 use std::fmt;
 
@@ -11,31 +10,27 @@ use crate::error::EngineError;
 /// A version of the Docker Engine API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ApiVersion {
-    /// The number before the dot.
     major: u16,
-    /// The number after it.
     minor: u16,
 }
 
-/// What stands before the paths of an engine, as far as it is known.
+/// The API version prefix of request paths, and whether it is known to work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct VersionPrefix {
-    /// The version; none where only paths without one are let pass.
+    /// The version, or `None` if only unversioned paths are allowed.
     version: Option<ApiVersion>,
-    /// Whether a path with this beginning has been answered.
+    /// Whether a request with this prefix has succeeded.
     is_proven: bool,
 }
 
-/// The newest version whose answers this crate knows.
+/// The newest API version whose responses this crate understands.
 const MAX_API_VERSION: ApiVersion = ApiVersion {
     major: 1,
     minor: 53,
 };
 
-// === impl ApiVersion ===
-
 impl ApiVersion {
-    /// Reads `1.53`, and what may follow it.
+    /// Parses a version such as `1.53`, ignoring any trailing text.
     fn parse(text: &str) -> Option<Self> {
         let (major, rest) = text.trim_start().split_once('.')?;
         let end = rest.find(|c: char| !c.is_ascii_digit());
@@ -47,10 +42,8 @@ impl ApiVersion {
     }
 }
 
-// === impl Prefix ===
-
 impl VersionPrefix {
-    /// Of an engine that says it speaks up to `theirs`, or does not say.
+    /// Chooses the prefix for an engine that supports versions up to `theirs`, if it reports that.
     pub(crate) fn for_engine(theirs: Option<&str>) -> Self {
         let theirs = theirs.and_then(ApiVersion::parse);
         Self {
@@ -59,7 +52,7 @@ impl VersionPrefix {
         }
     }
 
-    /// The same, now that a path that begins so has been answered.
+    /// Marks the prefix as known to work.
     pub(crate) fn proven(self) -> Self {
         Self {
             is_proven: true,
@@ -67,8 +60,7 @@ impl VersionPrefix {
         }
     }
 
-    /// What to try instead, if the refusal may be about the beginning of the
-    /// path.
+    /// Returns the prefix to try next, or `None` if the error is unrelated to the prefix.
     pub(crate) fn fallback(self, refusal: &EngineError) -> Option<Self> {
         let EngineError::Refused { status, message } = refusal else {
             return None;
@@ -80,7 +72,7 @@ impl VersionPrefix {
                 let (_, named) = message.split_once("API version is")?;
                 Some(ApiVersion::parse(named).filter(|named| *named != version)?)
             }
-            // A proxy lets only paths without a version pass.
+            // A proxy may allow only unversioned paths.
             403 | 404 => None,
             _ => return None,
         };

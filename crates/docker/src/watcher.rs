@@ -1,8 +1,8 @@
-//! The sequence of connections to one engine.
+//! The reconnect loop for one engine.
 //!
-//! A connection that fails is followed by another: after 1 s, doubled up to
-//! 10 s, or as soon as the engine's socket is created anew. Meanwhile the
-//! linger times of stopped containers run on; everything else stays as it is.
+//! A failed connection is retried after 1 s, doubling up to 10 s, or as soon as the engine's socket
+//! is recreated. Meanwhile the linger times of stopped containers keep running, and all other
+//! records stay.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -34,75 +34,63 @@ use crate::sink::OutputSink;
 use crate::sink::TableClosed;
 use crate::socket_watch::SocketWatch;
 
-/// Shortest delay before a connection is tried again.
 const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
-/// Longest delay before a connection is tried again.
 const MAX_RECONNECT_DELAY: Duration = Duration::from_secs(10);
 
-/// Delay while the engine is likely just starting.
+/// The reconnect delay while the engine is probably starting.
 const QUICK_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// How long it is likely just starting: after a new socket has appeared, and
-/// after a connection has been lost.
+/// The time for which the engine is assumed to be starting after a new socket appears or a
+/// connection is lost.
 const QUICK_RETRY_WINDOW: Duration = Duration::from_secs(2);
 
-/// A connection that did not last this long says nothing of a restart.
+/// The time that a connection must have lasted for its loss to suggest an engine restart.
 const MIN_STABLE_DURATION: Duration = Duration::from_secs(10);
 
-/// Follows one engine.
+/// The task state that follows one engine across reconnects.
 pub(crate) struct EngineWatcher {
-    /// What is wanted.
     pub(crate) config: Arc<DockerConfig>,
-    /// The addresses of this host.
     pub(crate) host_ips: watch::Receiver<Vec<IpAddr>>,
-    /// The public address.
     pub(crate) public: watch::Receiver<PublicAddresses>,
     /// The health checks of containers.
     pub(crate) checks: ContainerChecks,
-    /// Decides.
     pub(crate) inventory: ContainerInventory,
-    /// Where decisions leave.
     pub(crate) sink: OutputSink,
-    /// Whether the engine is away.
+    /// Reports that the engine is unreachable.
     pub(crate) outage: OutageReporter,
     /// Reports the requests that fail on a connection that otherwise works.
     pub(crate) reporter: ProblemReporter,
-    /// Who wants to know how long the rows of which container stay.
+    /// Incoming requests from the explainer.
     pub(crate) explain_requests: ExplainReceiver,
-    /// Shutdown waits for connections here.
+    /// Tracks connection tasks, so that shutdown can wait for them.
     pub(crate) tracker: TaskTracker,
-    /// Shutdown.
     pub(crate) cancel: CancellationToken,
-    /// When the present connection was in step first.
+    /// The time at which the current connection first synced.
     pub(crate) synced_at: Option<Instant>,
-    /// Whether any connection was in step.
+    /// Whether any connection has synced.
     pub(crate) was_synced: bool,
     /// Whether the first sync waits for inspections.
     pub(crate) awaits_inspections: bool,
     /// Whether the first sync waits for the services of the swarm.
     pub(crate) awaits_services: bool,
-    /// The engine's version, if it tells.
+    /// The engine's version, if it reports one.
     pub(crate) version: Option<String>,
-    /// Delays between attempts.
     backoff: Backoff,
-    /// Until when attempts follow one another quickly.
+    /// The time until which reconnects use the short delay.
     quick_until: Option<Instant>,
 }
 
-/// Why a connection ended.
+/// The reason why a connection to the engine ended.
 #[derive(Debug)]
 pub(crate) enum SessionEnd {
-    /// Shutdown, or nobody takes changes any more.
+    /// The server is shutting down, or the table's channel is closed.
     Stopped,
-    /// The engine.
+    /// The connection failed with this error.
     Lost(EngineError),
 }
 
-// === impl Watcher ===
-
 impl EngineWatcher {
-    /// Follows the engine of `config`.
     pub(crate) fn new(
         config: Arc<DockerConfig>,
         sink: OutputSink,
@@ -155,7 +143,7 @@ impl EngineWatcher {
         }
     }
 
-    /// A connection is lost, or there was none.
+    /// Handles a lost connection or a failed attempt to connect.
     fn on_connection_lost(&mut self, error: &EngineError) {
         if let Some(since) = self.synced_at.take() {
             self.backoff.reset();
@@ -170,7 +158,7 @@ impl EngineWatcher {
         }
     }
 
-    /// Counts a failure, and reports it unless that has been done.
+    /// Counts a failure, and reports it unless it is already reported.
     pub(crate) fn report_failure(&mut self, error: &EngineError) {
         self.sink.count_error();
         self.outage
@@ -180,7 +168,7 @@ impl EngineWatcher {
 
     /// Waits until another attempt is due.
     async fn wait_to_retry(&mut self, watch: Option<&mut SocketWatch>) -> Result<(), SessionEnd> {
-        // Nothing to wait for quickly where no socket file is.
+        // Quick retries are pointless without a socket file.
         let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
         let is_quick = socket_exists && self.quick_until.is_some_and(|until| now() < until);
         let delay = if is_quick {
@@ -205,7 +193,8 @@ impl EngineWatcher {
         Ok(())
     }
 
-    /// Waits for a future while linger times run on and names follow this host.
+    /// Awaits `future` while still handling timers, health checks, host address changes and explain
+    /// requests.
     pub(crate) async fn drive<F: Future>(&mut self, future: F) -> Result<F::Output, SessionEnd> {
         let mut future = pin!(future);
         loop {
@@ -215,8 +204,8 @@ impl EngineWatcher {
                 () = sleep_until(self.inventory.poll_timeout()) => {
                     let mut actions = self.inventory.handle_timeout(now());
                     self.sink.send_desired(&mut actions.desired);
-                    // What is asked for without a connection is asked for
-                    // again as soon as there is one.
+                    // Requests for inspections and lists are dropped here; the next connection
+                    // repeats them.
                     self.send(actions.changes).await?;
                     self.sink.log_notices(self.inventory.filter_notices(actions.notices), false);
                     self.sink.update_gauges(false, &self.inventory);
@@ -233,13 +222,12 @@ impl EngineWatcher {
         }
     }
 
-    /// Hands changes to the table.
     pub(crate) async fn send(&mut self, mut changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
         self.checks.apply(&mut changes, &self.inventory);
         self.send_checked(changes).await
     }
 
-    /// Hands over the wishes and changes that complete the first sync.
+    /// Sends the desired records and table changes that complete the first sync.
     pub(crate) async fn send_first(
         &mut self,
         actions: &mut InventoryActions,
@@ -254,7 +242,7 @@ impl EngineWatcher {
         }
     }
 
-    /// Hands changes to the table in which what is down is marked.
+    /// Sends changes to the table that already reflect the results of health checks.
     pub(crate) async fn send_checked(&self, changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
         tokio::select! {
             biased;
@@ -263,8 +251,6 @@ impl EngineWatcher {
         }
     }
 }
-
-// === impl End ===
 
 impl From<TableClosed> for SessionEnd {
     fn from(_: TableClosed) -> Self {
@@ -278,7 +264,8 @@ impl From<EngineError> for SessionEnd {
     }
 }
 
-/// Waits for other addresses; for ever if there will be none. Cancel safe.
+/// Waits until the host or public addresses change and returns the host addresses. Never returns if
+/// both senders are gone. Cancel safe.
 pub(crate) async fn host_ips_changed(
     host_ips: &mut watch::Receiver<Vec<IpAddr>>,
     public: &mut watch::Receiver<PublicAddresses>,

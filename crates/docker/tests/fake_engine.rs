@@ -1,4 +1,4 @@
-//! The Docker source against a fake engine.
+//! Tests of the Docker source against a fake engine.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail in its helpers too")]
 
@@ -443,7 +443,7 @@ async fn an_outage_is_logged_once_and_its_end_once() {
     fixture.connected().await;
     fixture.control.run(container("c1", "web.example"));
     fixture.until(&["web.example. c1"]).await;
-    // Words come after the batch.
+    // Log lines are written after the batch is sent.
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert_eq!(logs.lines("WARN").len(), 1, "{:#?}", logs.lines("WARN"));
     let info = logs.lines("INFO");
@@ -519,7 +519,7 @@ async fn names_that_come_with_the_list_cost_no_request() {
         fixture.wait(is_last).await;
         let names = fixture.names().join(" ");
         assert_eq!(names.contains(".lan. c2"), has_patterns, "{names}");
-        // One without names of ours may be one whose labels the event left out.
+        // A container without name labels is inspected, since the event may have omitted them.
         let unnamed = (!has_patterns).then_some("/containers/c2/json");
         let expected = ["/_ping", "/version", EVENTS_TARGET, LIST_TARGET].into_iter();
         let expected: Vec<&str> = expected.chain(unnamed).collect();
@@ -548,7 +548,7 @@ async fn refused_inspections_do_not_affect_names_that_need_none() {
     fixture
         .until(&["service-c1.lan. c1", "service-c2.lan. c2"])
         .await;
-    // Both are asked for again.
+    // Leave time for both inspections to be retried.
     tokio::time::sleep(Duration::from_millis(300)).await;
     let warnings = logs.lines("WARN");
     let [warning] = &warnings[..] else {
@@ -602,9 +602,7 @@ async fn kept_names_of_stopped_containers_are_served_at_startup() {
 
 #[tokio::test]
 async fn works_through_proxies_that_allow_only_some_paths() {
-    /// Says which paths are let pass.
     type PathFilter = fn(&str) -> bool;
-    /// Whether a path has the version of the API before it.
     fn has_version(path: &str) -> bool {
         path.starts_with("/v1.")
     }
@@ -721,7 +719,7 @@ async fn names_follow_the_container_whose_network_is_shared() {
 /// Rows by layer and source, as the table would have them.
 type RowsBySource = BTreeMap<(LayerId, RecordSource), Vec<RecordRow>>;
 
-/// A Docker source, its engine, and a table.
+/// A Docker source connected to a fake engine and a simulated table.
 struct DockerFixture {
     docker: FakeDocker,
     control: EngineControl,
@@ -753,7 +751,7 @@ impl DockerFixture {
         fixture
     }
 
-    /// Starts a source whose engine is not there.
+    /// Starts a source whose engine is not running.
     async fn absent() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut docker = FakeDocker::start(directory.path().join("docker.sock")).unwrap();
@@ -792,7 +790,8 @@ impl DockerFixture {
         }
     }
 
-    /// What the engine was asked: without versions of its API, and times.
+    /// Returns the targets of all requests to the engine, without API version and `since`
+    /// parameter.
     fn request_targets(&self) -> Vec<String> {
         let requests = self.docker.requests().into_iter();
         let path_and_query = |request: EngineRequest| {
@@ -803,7 +802,6 @@ impl DockerFixture {
         requests.map(path_and_query).collect()
     }
 
-    /// Waits for the first sync.
     async fn synced(&self) {
         let mut ready = self.handle.ready.clone();
         let synced = ready.wait_for(|state| *state == InitialSyncState::Synced);
@@ -813,7 +811,7 @@ impl DockerFixture {
             .unwrap();
     }
 
-    /// Waits until the engine is connected and in step.
+    /// Waits until the engine is connected and synced.
     async fn connected(&self) {
         let connected = async {
             while self.metric("portolan_docker_connected") < 1.0 {
@@ -823,7 +821,6 @@ impl DockerFixture {
         timeout(Duration::from_secs(5), connected).await.unwrap();
     }
 
-    /// Waits for a state.
     async fn reached(&mut self, wanted: InitialSyncState) {
         let reached = self.handle.ready.wait_for(|state| *state == wanted);
         timeout(Duration::from_secs(5), reached)
@@ -832,7 +829,6 @@ impl DockerFixture {
             .unwrap();
     }
 
-    /// Waits until the table is as it should be.
     async fn wait(&self, mut is_right: impl FnMut(&RowsBySource) -> bool) {
         let mut table = self.table.clone();
         let right = table.wait_for(|(_, table)| is_right(table));
@@ -846,12 +842,11 @@ impl DockerFixture {
         self.wait(|table| names(table) == expected).await;
     }
 
-    /// Names with the id of their container.
+    /// Returns each served name with the ID of its container.
     fn names(&self) -> Vec<String> {
         names(&self.table.borrow().1)
     }
 
-    /// The rows of an owner.
     fn rows(&self, owner: &str) -> Vec<RecordRow> {
         let table = self.table.borrow();
         let rows = table
@@ -862,12 +857,11 @@ impl DockerFixture {
         rows.cloned().collect()
     }
 
-    /// How many batches came.
     fn batches(&self) -> usize {
         self.table.borrow().0
     }
 
-    /// The first value of a metric.
+    /// Returns the value of a metric's first series.
     fn metric(&self, name: &str) -> f64 {
         let families = self.registry.gather();
         let family = families
@@ -926,12 +920,12 @@ fn container_name(source: &RecordSource) -> String {
     }
 }
 
-/// A service of Compose, which no label of ours names.
+/// Returns a Compose service container without any name label.
 fn service(id: &str) -> FakeContainer {
     FakeContainer::new(id, "com.docker.compose.service", &format!("service-{id}"))
 }
 
-/// One pattern, a value below `lan`.
+/// Returns the single pattern `{placeholder}.lan`.
 fn derived(placeholder: Placeholder) -> DerivedNames {
     let parts = vec![
         PatternSegment::Value(placeholder),
@@ -944,13 +938,13 @@ fn derived(placeholder: Placeholder) -> DerivedNames {
     }
 }
 
-/// The question for events, where names are made of labels: of containers alone.
+/// The expected `/events` request when only container events are needed.
 const EVENTS_TARGET: &str = "/events?filters=%7B%22type%22%3A%5B%22container%22%5D%2C%22event%22\
                             %3A%5B%22start%22%2C%22restart%22%2C%22die%22%2C%22died%22%2C%22stop\
                             %22%2C%22destroy%22%2C%22remove%22%2C%22pause%22%2C%22unpause%22%2C\
                             %22rename%22%2C%22health_status%22%5D%7D";
 
-/// The question for containers, where the names of stopped ones do not stay.
+/// The expected list request when stopped containers do not keep their names.
 const LIST_TARGET: &str = "/containers/json?filters=%7B%22status%22%3A%5B%22running%22%2C%22paused\
                           %22%2C%22restarting%22%5D%7D";
 
@@ -958,8 +952,8 @@ fn container(id: &str, names: &str) -> FakeContainer {
     FakeContainer::new(id, "coredns.host.name", names)
 }
 
-/// Lets every thread have a subscriber: a line that is first reached without
-/// one is switched off for all.
+/// Installs a global subscriber, because a callsite that is first reached without one is disabled
+/// for all threads.
 fn enable_logs() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -970,18 +964,17 @@ fn enable_logs() {
     });
 }
 
-/// What was logged on this thread.
+/// The log output captured on this thread.
 struct CapturedLogs {
     text: Arc<Mutex<Vec<u8>>>,
     _guard: tracing::subscriber::DefaultGuard,
 }
 
-/// Where log lines go.
 #[derive(Clone)]
 struct LogWriter(Arc<Mutex<Vec<u8>>>);
 
 impl CapturedLogs {
-    /// Captures from now on, until it is dropped.
+    /// Captures log output until the result is dropped.
     fn capture() -> Self {
         enable_logs();
         let text = Arc::new(Mutex::new(Vec::new()));
@@ -996,7 +989,6 @@ impl CapturedLogs {
         }
     }
 
-    /// The lines of a level.
     fn lines(&self, level: &str) -> Vec<String> {
         let text = String::from_utf8(self.text.lock().unwrap().clone()).unwrap();
         text.lines()

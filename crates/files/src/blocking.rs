@@ -8,8 +8,8 @@ use tokio::time::timeout;
 
 use crate::stopped::FileTaskError;
 
-/// The most quick jobs at a time. The timers of a thousand directives expire together, and the
-/// pool would start a thread for each.
+/// The maximum number of concurrent quick jobs. The timers of a thousand directives expire
+/// together, and the pool would start a thread for each.
 const MAX_JOBS: usize = 4;
 
 /// The time after which a job no longer counts against [`MAX_JOBS`], so that a large file or a
@@ -18,7 +18,7 @@ const SLOW_JOB: Duration = Duration::from_millis(250);
 
 static JOBS: Semaphore = Semaphore::const_new(MAX_JOBS);
 
-/// Runs work that blocks.
+/// Runs `work` on the blocking pool. Fails if the job panics or is cancelled.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, FileTaskError> {

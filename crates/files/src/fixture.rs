@@ -1,5 +1,4 @@
-//! What tests of tasks share: a scratch directory, and a task as the record
-//! table sees it.
+//! Shared test fixtures: a scratch directory, and a running task as the record table sees it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,14 +15,14 @@ use tokio_util::task::TaskTracker;
 
 use crate::sink::FileTaskHandle;
 
-/// A scratch directory and what the tasks count.
+/// A scratch directory and the metrics of the tasks under test.
 pub(crate) struct FilesFixture<F> {
     dir: TempDir,
     pub(crate) registry: Registry,
     pub(crate) families: F,
 }
 
-/// A running task.
+/// A running file source task, with the receiver of its batches.
 pub(crate) struct RunningTask {
     pub(crate) handle: FileTaskHandle,
     pub(crate) batches: mpsc::Receiver<ChangeBatch>,
@@ -32,11 +31,11 @@ pub(crate) struct RunningTask {
     root: String,
 }
 
-/// File and owners of each change of a batch, without those of reverse zones.
+/// The file and the owner names of each change in a batch, excluding reverse names.
 #[derive(Debug)]
 pub(crate) struct BatchSummary(Vec<(String, String)>);
 
-/// How soon a change has to be seen.
+/// The time within which a change must be detected.
 pub(crate) const BATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl<F> FilesFixture<F> {
@@ -64,7 +63,7 @@ impl<F> FilesFixture<F> {
         fs::write(path, text).unwrap();
     }
 
-    /// Starts a task whose files are shown by their paths below a directory.
+    /// Starts a task whose files are summarized by their paths relative to the directory `below`.
     pub(crate) fn spawn(
         &self,
         below: &str,
@@ -89,7 +88,7 @@ impl RunningTask {
         batch.await.ok().flatten()
     }
 
-    /// The first batch, after which the task is at rest.
+    /// Receives the first batch and waits until the task is idle.
     pub(crate) async fn first(&mut self) -> BatchSummary {
         let mut batch = self.batch().await.expect("the first batch");
         batch.published.take().expect("wants to know")();
@@ -98,10 +97,10 @@ impl RunningTask {
         self.summarize(batch)
     }
 
-    /// The next batch.
+    /// Receives the next batch, or panics after a timeout.
     pub(crate) async fn next(&mut self) -> BatchSummary {
         let mut batch = self.batch().await.expect("a batch in time");
-        // Only the one that makes the files whole wants to know.
+        // Only the batch that completes the initial load has a callback.
         if let Some(published) = batch.published.take() {
             assert!(!*self.handle.complete.borrow());
             published();
@@ -110,7 +109,7 @@ impl RunningTask {
         self.summarize(batch)
     }
 
-    /// Makes sure that no batch comes for a while.
+    /// Asserts that no batch arrives within `span`.
     pub(crate) async fn assert_no_batch(&mut self, span: Duration) {
         if let Ok(batch) = tokio::time::timeout(span, self.batches.recv()).await {
             panic!("{batch:?}");

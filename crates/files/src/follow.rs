@@ -1,9 +1,9 @@
-//! Follows the files that some paths stand for: looks, reads, waits.
+//! Monitors the files that a directive's paths refer to: scans them, reads the changed ones, and
+//! waits.
 //!
-//! It waits for a report of a change, for the regular look and for what the
-//! state has in mind, whichever is first, and then looks at everything: there
-//! is one way from the disk to whoever follows. Disk and parsing are the
-//! blocking pool's work.
+//! The monitor waits for a change notification, the polling interval or a deadline of the state
+//! machine, whichever comes first, and then scans everything. All changes therefore take the same
+//! code path. Disk access and parsing run on the blocking pool.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -37,52 +37,45 @@ use crate::watch::PathWatcher;
 use crate::watch::WriterProbe;
 use crate::watch_paths::WatchPaths;
 
-/// Keeps looking at files.
+/// A monitor that detects and reads the changed files of one directive.
 #[derive(Debug)]
 pub(crate) struct FileMonitor {
-    /// What is followed.
     target: Arc<MonitorConfig>,
-    /// What is known of the files.
     files: FileTracker,
-    /// Wakes when they change.
     watcher: PathWatcher,
-    /// What to watch, as of the last look.
+    /// The paths to watch, as determined by the last scan.
     watch_paths: WatchPaths,
     /// Whether an optional file is missing from a directory that contains other, unread files.
     has_unread_siblings: bool,
-    /// The subdirectories that the last look found.
+    /// The subdirectories that the last scan found.
     directories: BTreeSet<PathBuf>,
-    /// The files that the last look found to be mounts of a replaced file.
+    /// The files that the last scan found to be mounts of a replaced file.
     stale_mounts: Vec<Arc<str>>,
     reporter: ProblemReporter,
 }
 
-/// What a look came to.
+/// The result of one scan of a directive's files. `P` is the parsed content of a file.
 #[derive(Debug)]
 pub(crate) struct ScanResult<P> {
-    /// Files that were read, in the order of their paths.
+    /// The files that were read, sorted by path.
     pub(crate) loads: Vec<LoadedFile<P>>,
-    /// Files that are gone for good.
+    /// The files that were removed and whose records should be withdrawn.
     pub(crate) withdrawn: Vec<Arc<str>>,
-    /// How many files have turned out not to be readable.
+    /// The number of files that have become unreadable in this scan.
     pub(crate) failures: u64,
 }
 
-/// A file that was read.
+/// A file that was read during a scan, with its parsed content if that has changed.
 #[derive(Debug)]
 pub(crate) struct LoadedFile<P> {
-    /// Its path.
     pub(crate) path: Arc<str>,
-    /// What was read.
+    /// The metadata and content digest of the version that was read.
     pub(crate) seen: FileVersion,
-    /// What it says, if that is not what it said before.
+    /// The parsed content, or `None` if the content is unchanged.
     pub(crate) parsed: Option<P>,
 }
 
-// === impl Follower ===
-
 impl FileMonitor {
-    /// Has not looked yet.
     pub(crate) fn new(target: MonitorConfig) -> Self {
         Self {
             files: FileTracker::new(&target.paths),
@@ -96,7 +89,7 @@ impl FileMonitor {
         }
     }
 
-    /// Looks at the files and reads what changed.
+    /// Scans the paths, and reads and parses the files that have changed.
     pub(crate) async fn scan<P: Send + 'static>(
         &mut self,
         parse: impl Fn(&str, &[u8]) -> P + Send + 'static,
@@ -118,22 +111,22 @@ impl FileMonitor {
         })
     }
 
-    /// Returns what the last look found wrong.
+    /// Returns the errors that the last scan found.
     pub(crate) fn errors(&self) -> Vec<PathError> {
         self.files.errors()
     }
 
-    /// Returns whether the last look left a file unread because a program is writing it.
+    /// Returns whether the last scan skipped a file because a program is writing it.
     pub(crate) fn is_being_written(&self, path: &str) -> bool {
         self.files.is_being_written(path)
     }
 
-    /// Returns whether the last look found a subdirectory at this path.
+    /// Returns whether the last scan found a subdirectory at this path.
     pub(crate) fn is_directory(&self, path: &str) -> bool {
         self.directories.contains(Path::new(path))
     }
 
-    /// Raises a problem for each fault that `is_relevant` accepts, and clears all others.
+    /// Raises a problem for each error that `is_relevant` accepts, and clears all others.
     pub(crate) fn report(&self, is_relevant: impl Fn(&PathError) -> bool) {
         let mut errors = self.errors();
         errors.retain(is_relevant);
@@ -148,7 +141,7 @@ impl FileMonitor {
         self.reporter.replace(problems::STALE_MOUNT, stale);
     }
 
-    /// Watches what the last look depended on.
+    /// Updates the inotify watches to the paths that the last scan depended on.
     pub(crate) async fn watch(&mut self) {
         let watch_paths = std::mem::take(&mut self.watch_paths);
         if let Err(error) = self.watcher.set_paths(watch_paths).await {
@@ -158,9 +151,9 @@ impl FileMonitor {
         }
     }
 
-    /// Waits until there is a reason to look.
+    /// Waits for a change notification, the polling interval or a pending deadline.
     ///
-    /// Cancel safe in so far as whoever drops it looks anyway.
+    /// Cancel safe as long as the caller scans after dropping the future.
     pub(crate) async fn wait_for_change(&self) {
         let Some(reload) = self.target.reload else {
             return std::future::pending().await;
@@ -177,7 +170,7 @@ impl FileMonitor {
         }
     }
 
-    /// Follows a further path, unless there are too many.
+    /// Adds a path to monitor, or raises a problem if there are already too many.
     pub(crate) fn add(&mut self, path: &str) {
         if self.target.paths.iter().any(|known| known == path) {
             return;
@@ -190,32 +183,31 @@ impl FileMonitor {
         self.files.add(path);
     }
 
-    /// Returns what is followed.
     pub(crate) fn target(&self) -> Arc<MonitorConfig> {
         Arc::clone(&self.target)
     }
 
-    /// Makes the next look read every file anew, changed or not.
+    /// Makes the next scan read every file again, even if it is unchanged.
     pub(crate) fn forget(&mut self) {
         self.files.forget();
     }
 
-    /// The files in effect, in the order of the configured paths.
+    /// Returns the loaded files, in the order of the configured paths.
     pub(crate) fn in_order(&self) -> Vec<Arc<str>> {
         self.files.in_order()
     }
 
-    /// How many files are in effect.
+    /// Returns the number of loaded files.
     pub(crate) fn loaded_count(&self) -> usize {
         self.files.loaded_count()
     }
 
-    /// Whether each path is there, and each file has been read.
+    /// Returns whether every path exists and every file has been read.
     pub(crate) fn has_read_all(&self) -> bool {
         !self.files.is_incomplete()
     }
 
-    /// Lists what the paths stand for, and what to watch for that.
+    /// Lists the files of each path, and determines the paths to watch.
     async fn list_paths(&mut self) -> Result<Vec<PathListing>, FileTaskError> {
         let target = Arc::clone(&self.target);
         let (listings, watch_paths, has_unread_siblings, stale) = blocking(move || {
@@ -235,7 +227,7 @@ impl FileMonitor {
         Ok(listings)
     }
 
-    /// Reads the files ordered.
+    /// Reads and parses the requested files, and records the outcomes.
     async fn load<P: Send + 'static>(
         &mut self,
         requests: Vec<ReadRequest>,
@@ -305,19 +297,19 @@ fn stale_mounts(listings: &[PathListing]) -> Vec<Arc<str>> {
     stale.map(|file| Arc::clone(&file.path)).collect()
 }
 
-/// Starts a task, which ends when it is cancelled.
+/// Spawns a task that is dropped when `cancel` fires.
 pub(crate) fn spawn(
     task: impl Future<Output = ()> + Send + 'static,
     tracker: &TaskTracker,
     cancel: CancellationToken,
 ) {
     tracker.spawn(async move {
-        // Whatever is broken off is of no use to anybody.
+        // Unfinished work can be discarded on cancellation.
         cancel.run_until_cancelled(task).await;
     });
 }
 
-/// Reads a file, and parses it if its content is new. Blocks.
+/// Reads a file, and parses it if its content has changed. Blocks.
 fn read_and_parse<P>(
     request: &ReadRequest,
     max_size: u64,
@@ -336,7 +328,7 @@ fn read_and_parse<P>(
         Ok(ReadResult::Changed { seen, text }) => {
             (ReadOutcome::Read(seen), Some(parse(&request.path, &text)))
         }
-        // It was there a moment ago: the next look tells what became of it.
+        // The file existed a moment ago. The next scan determines what happened to it.
         Err(FileReadError::Io(error)) if error.kind() == ErrorKind::NotFound => {
             (ReadOutcome::Unsettled, None)
         }
@@ -345,13 +337,13 @@ fn read_and_parse<P>(
     }
 }
 
-/// The time, as tests may set it.
+/// Returns the current time from tokio's clock, which tests can control.
 fn clock() -> std::time::Instant {
     Instant::now().into_std()
 }
 
-/// Most paths that are followed at a time.
+/// The maximum number of paths that one directive monitors.
 const MAX_PATHS: usize = 10_000;
 
-/// Shortest time between two looks that no report called for.
+/// The minimum time between two scans that are not triggered by a notification.
 const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(20);

@@ -1,5 +1,4 @@
-//! Hosts files: the format, and the task that follows the files of one
-//! `hosts` directive.
+//! Hosts files: the parser, and the task that monitors the files of one `hosts` directive.
 
 mod config;
 mod lines;
@@ -21,8 +20,8 @@ pub use task::HostsTask;
 #[cfg(test)]
 pub(crate) use task::target;
 
-/// Longest hosts file that is read, in octets.
+/// The maximum size of a hosts file, in bytes.
 pub const MAX_FILE_SIZE: u64 = 64 << 20;
 
-/// Files that one directory or pattern stands for at most; the first by name.
+/// The maximum number of files read from one directory or pattern. The first ones by name are used.
 pub const MAX_FILES: usize = 4096;

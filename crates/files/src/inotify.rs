@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 use self::table::{SubscriberTable, WatchKey};
 use crate::watch_paths::WatchPaths;
 
-/// The events that mean a change. Reading a file causes none of them.
+/// The events that indicate a change. Reading a file causes none of them.
 const CHANGES: WatchFlags = WatchFlags::ATTRIB
     .union(WatchFlags::CLOSE_WRITE)
     .union(WatchFlags::CREATE)
@@ -34,19 +34,20 @@ const CHANGES: WatchFlags = WatchFlags::ATTRIB
     .union(WatchFlags::MOVE_SELF)
     .union(WatchFlags::EXCL_UNLINK);
 
-/// The most events that are read while the lock is held: the kernel's default queue length.
+/// The maximum number of events that are read while the lock is held. It equals the kernel's
+/// default queue length.
 const MAX_EVENTS: usize = 16_384;
 
 /// The instance, from its first use to the end of the process.
 static INSTANCE: Mutex<Option<Arc<InotifyInstance>>> = Mutex::new(None);
 
-/// The watches of one subscriber. They end when it is dropped.
+/// The inotify watches of one subscriber, which are released on drop.
 #[derive(Debug)]
 pub(crate) struct InotifySubscription {
     instance: Arc<InotifyInstance>,
     id: u64,
     keys: Vec<WatchKey>,
-    /// The watch descriptor of each place.
+    /// The watch descriptor of each watched path.
     watches: BTreeMap<PathBuf, i32>,
 }
 
@@ -56,11 +57,9 @@ struct InotifyInstance {
     table: Mutex<SubscriberTable>,
 }
 
-// === impl Subscription ===
-
 impl InotifySubscription {
-    /// Notifies `wake` of changes to `points`. Also returns an error for each place that cannot be
-    /// watched. Blocks.
+    /// Subscribes `wake` to changes of `watch_paths`. Also returns an error for each path that
+    /// cannot be watched. Blocks.
     pub(crate) fn new(
         watch_paths: &WatchPaths,
         wake: &Arc<Notify>,
@@ -80,7 +79,8 @@ impl InotifySubscription {
                             .map(|it| (watch, Some(it.to_owned()))),
                     );
                 }
-                // A place that has just gone is not among the next ones.
+                // The path was just removed, so it will not be among the watch paths of the next
+                // scan.
                 Err(Errno::NOENT) => {}
                 Err(error) => errors.push(error.into()),
             }
@@ -98,7 +98,7 @@ impl InotifySubscription {
         Ok((subscription, errors))
     }
 
-    /// Returns when the first write to a file was seen that no close has followed yet. Blocks.
+    /// Returns the time of the first write to a file that has not been closed since. Blocks.
     pub(crate) fn written_since(&self, path: &Path) -> Option<Instant> {
         let path = fs::canonicalize(path).ok()?;
         // A new file has no watch yet, and the directory of a bind-mounted file gets no events.
@@ -120,8 +120,6 @@ impl Drop for InotifySubscription {
         self.instance.remove_unused(&mut table);
     }
 }
-
-// === impl Instance ===
 
 impl InotifyInstance {
     fn get() -> io::Result<Arc<Self>> {
@@ -146,7 +144,7 @@ impl InotifyInstance {
             match poll(&mut readable, PollTimeout::NONE) {
                 Ok(_) => self.read_events(&mut self.lock()),
                 Err(nix::Error::EINTR | nix::Error::ENOMEM) => {}
-                // The regular looks still find every change.
+                // Polling still finds every change.
                 Err(_) => return,
             }
         }

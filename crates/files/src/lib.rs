@@ -1,25 +1,21 @@
-//! Files on disk to record changes, and to zones.
+//! Loads files from disk as record changes and zones.
 //!
-//! A [hosts file](hosts) and a [file of Traefik's](traefik) become rows of the
-//! record table: a task loads the files of one directive, follows them for as
-//! long as it runs, and sends what changed as
-//! [`Batch`](portolan_table::Batch)es. It does not know the table's lookup, the
-//! Corefile or who asks. A [zone file](zones) becomes a zone instead, which queries
-//! are answered from as it is.
+//! A [hosts file](hosts) or a [Traefik file](traefik) becomes rows of the record table: a task
+//! loads the files of one directive, monitors them, and sends the changes as
+//! [`ChangeBatch`](portolan_table::Batch)es. The task knows nothing about lookups, the Corefile or
+//! clients. A [zone file](zones) becomes a zone instead, from which queries are answered directly.
 //!
-//! What the formats have in common is apart from them, and the decisions are
-//! apart from the work:
+//! The code that the formats share is split into decisions and I/O:
 //!
-//! - `paths` lists what a path stands for now: a file, a directory's files, a
-//!   pattern's matches; `points` says which places to watch to hear of a change.
-//! - `state` decides, without a clock or a disk, which file to read, what to
-//!   keep although it is gone, and when to look again.
-//! - `read` reads one file within bounds and tells a finished file from one
-//!   that is still being written.
-//! - `watch` wakes the task when the operating system reports a change. All tasks share the
-//!   one instance in `inotify`.
-//! - `follow` drives all of it for a task.
-//! - `problems` describes what is wrong with a path, for the problem registry.
+//! - `paths` lists the files that a path currently refers to: a file, the files of a directory, or
+//!   the matches of a pattern; `watch_paths` determines what to watch for changes.
+//! - `state` decides, without a clock or a disk, which files to read, which vanished files to keep,
+//!   and when to scan again.
+//! - `read` reads one file within size limits and detects whether it is still being written.
+//! - `watch` wakes the task when the operating system reports a change. All tasks share the one
+//!   instance in `inotify`.
+//! - `follow` drives all of these for a task.
+//! - `problems` describes errors of paths for the problem registry.
 
 #![forbid(unsafe_code)]
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// The most that is read of the mount table, in bytes.
+/// The maximum number of bytes that are read from the mount table.
 const MAX_MOUNT_TABLE: u64 = 16 << 20;
 
 /// Returns whether `path` is a mount of a file that has been replaced or deleted. Blocks.

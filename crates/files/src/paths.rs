@@ -1,8 +1,8 @@
-//! What a path stands for at the moment: a file, the files of a directory, or
-//! the files that match a pattern.
+//! Lists the files that a path currently refers to: a file, the files of a directory, or the
+//! matches of a pattern.
 //!
-//! This is decided anew at each look, so that a path may appear late, or turn
-//! from a file into a directory. Only `stat` and directory reads happen here.
+//! Each scan does this again, so a path may appear late or change from a file into a directory.
+//! This module only calls `stat` and reads directories.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -16,93 +16,88 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// What a path stands for.
+/// The result of listing the files that a configured path refers to.
 #[derive(Debug)]
 pub(crate) enum PathListing {
-    /// These files.
+    /// The path exists and refers to these files.
     Files {
-        /// The files in the order of their names.
+        /// The files, sorted by name.
         found: Vec<ListedFile>,
-        /// Directories below the one that was looked into, which may gain files.
+        /// The subdirectories that were searched, in which files may appear later.
         below: Vec<PathBuf>,
-        /// Whether this is all, but for what is in directories that could not be
-        /// looked into, which are among those found. A file that is missing from
-        /// an incomplete listing may exist all the same.
+        /// Whether the listing is exhaustive, apart from unreadable directories, which are included
+        /// in `found`. A file that is missing from an incomplete listing may still exist.
         complete: bool,
-        /// Whether there are more files than a selection takes.
+        /// Whether there are more files than the selection allows.
         truncated: bool,
     },
-    /// Nothing: the file, the directory or what a pattern begins with is not
-    /// there.
+    /// The file, the directory or the base directory of the pattern does not exist.
     Missing,
-    /// It is there and cannot be looked into.
+    /// The path exists but cannot be listed.
     Unreadable(io::Error),
 }
 
-/// Which members of a directory, or matches of a pattern, count as files of
-/// it. A path that is a file counts whatever its name.
+/// The rules that select files from a directory or from the matches of a pattern. A path that names
+/// a file directly is always selected.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FileSelection {
-    /// Names have to have one of these extensions; none at all admits any.
+    /// The allowed extensions. An empty list allows any.
     pub(crate) extensions: &'static [&'static str],
-    /// Names that do not count.
+    /// The file names to skip.
     pub(crate) excluded: &'static [&'static str],
-    /// How many count at most; the first by name.
+    /// The maximum number of files. The first ones by name are selected.
     pub(crate) max_files: usize,
-    /// What a directory stands for.
     pub(crate) directories: DirectoryMode,
 }
 
-/// What a directory stands for.
+/// The treatment of a configured path that is a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DirectoryMode {
-    /// The files in it.
+    /// Read the files directly in the directory.
     Files,
-    /// The files in it and in the directories below.
+    /// Read the files in the directory and its subdirectories.
     Tree,
-    /// Nothing: it is there by mistake.
+    /// Report an error, because the path must be a file.
     Refused,
 }
 
-/// The members of a directory, or the matches of a pattern.
+/// The entries collected from a directory or a pattern, before the selection is applied.
 #[derive(Debug)]
 struct ListingBuilder {
-    /// Files that may count.
+    /// The paths that may be selected.
     candidates: Vec<PathBuf>,
-    /// Directories that were looked into on the way.
+    /// The subdirectories that were searched.
     below: Vec<PathBuf>,
-    /// Directories that could not be looked into.
+    /// The directories that could not be read.
     failed: Vec<ListedFile>,
-    /// Whether this is all.
+    /// Whether all entries could be read.
     complete: bool,
-    /// Whether there are more than a selection takes.
+    /// Whether there are more entries than the selection allows.
     truncated: bool,
 }
 
-/// A file that was found.
+/// A file found by listing a path, with its metadata.
 #[derive(Debug)]
 pub(crate) struct ListedFile {
-    /// Its path: as configured, or below the configured directory.
+    /// The path as configured, or joined to the configured directory.
     pub(crate) path: Arc<str>,
-    /// What `stat` says of it.
+    /// The result of `stat`.
     pub(crate) stamp: io::Result<FileStamp>,
 }
 
-/// Identity and age of a file's content as far as `stat` can tell: if none of
-/// it differs, the file is taken not to have changed.
+/// The `stat` fields that identify a version of a file. If none of them differs, the file is
+/// assumed to be unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileStamp {
-    /// File system that holds it.
     pub(crate) device: u64,
-    /// Number within the file system: another after a replacement by rename.
+    /// The inode number, which changes when the file is replaced by a rename.
     pub(crate) inode: u64,
-    /// Length in octets.
+    /// The size in bytes.
     pub(crate) size: u64,
-    /// Last modification.
     pub(crate) modified: SystemTime,
 }
 
-/// Lists what a path stands for.
+/// Lists the files that `path` refers to.
 pub(crate) fn list(path: &str, selection: &FileSelection) -> PathListing {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => list_directory(path, selection),
@@ -125,8 +120,8 @@ pub(crate) fn list(path: &str, selection: &FileSelection) -> PathListing {
     }
 }
 
-/// The directory that a pattern looks into first: its components up to the
-/// first one with a wildcard.
+/// Returns the directory in which a pattern starts: its components before the first one with a
+/// wildcard.
 pub(crate) fn pattern_base(path: &str) -> PathBuf {
     let base: PathBuf = Path::new(path)
         .components()
@@ -138,18 +133,17 @@ pub(crate) fn pattern_base(path: &str) -> PathBuf {
     base
 }
 
-/// Whether a path holds a wildcard.
+/// Returns whether a path contains a wildcard.
 pub(crate) fn is_pattern(path: &str) -> bool {
     path.contains(['*', '?', '['])
 }
 
-/// What matches a pattern, as a shell has it: no wildcard matches a slash or a
-/// leading dot.
+/// Expands a pattern as a shell does: wildcards match neither a slash nor a leading dot.
 pub(crate) fn matches(
     pattern: &str,
 ) -> Result<impl Iterator<Item = glob::GlobResult>, glob::PatternError> {
-    // The crate's own rule for leading dots would leave out what the pattern
-    // names with its dot, and panics at a name that is no text.
+    // The `glob` crate's own rule for leading dots would skip names that the pattern spells with
+    // their dot, and panics on names that are not UTF-8.
     let options = glob::MatchOptions {
         case_sensitive: true,
         require_literal_separator: true,
@@ -167,7 +161,7 @@ pub(crate) fn matches(
     }))
 }
 
-/// Whether each name of a path is that of a hidden file.
+/// Yields, for each component of a path, whether it starts with a dot.
 fn hidden(path: &Path) -> impl Iterator<Item = bool> {
     path.components().filter_map(|component| match component {
         Component::Normal(name) => Some(name.as_encoded_bytes().starts_with(b".")),
@@ -175,10 +169,8 @@ fn hidden(path: &Path) -> impl Iterator<Item = bool> {
     })
 }
 
-// === impl Selection ===
-
 impl FileSelection {
-    /// Whether a name is that of a file that counts.
+    /// Returns whether a file with this name is selected.
     fn admits(&self, name: &OsStr) -> bool {
         let Some(name) = name.to_str().filter(|name| !is_left_over(name)) else {
             return false;
@@ -193,10 +185,7 @@ impl FileSelection {
     }
 }
 
-// === impl Members ===
-
 impl ListingBuilder {
-    /// None yet.
     fn new() -> Self {
         Self {
             candidates: Vec::new(),
@@ -207,9 +196,8 @@ impl ListingBuilder {
         }
     }
 
-    /// Adds the visible members of a directory; of those within, too, if the
-    /// selection has them. Links to directories are not followed, so that none
-    /// is seen twice.
+    /// Adds the non-hidden entries of a directory, and queues its subdirectories if the selection
+    /// is recursive. Symlinks to directories are not followed, so that none is visited twice.
     fn add(&mut self, directory: &Path, selection: &FileSelection) -> io::Result<()> {
         for entry in fs::read_dir(directory)? {
             let Ok(entry) = entry else {
@@ -233,7 +221,7 @@ impl ListingBuilder {
         Ok(())
     }
 
-    /// Keeps the files that count.
+    /// Applies the selection and calls `stat` on the selected files.
     fn listing(mut self, selection: &FileSelection) -> PathListing {
         let candidates = &mut self.candidates;
         candidates.retain(|path| path.file_name().is_some_and(|name| selection.admits(name)));
@@ -241,8 +229,7 @@ impl ListingBuilder {
         let mut found = self.failed;
         let directories = found.len();
         for path in self.candidates {
-            // A path that is no text cannot be shown, configured or told apart in
-            // a metric.
+            // A path that is not UTF-8 cannot be displayed, configured or used as a metric label.
             let Some(path) = path.to_str() else {
                 continue;
             };
@@ -270,10 +257,8 @@ impl ListingBuilder {
     }
 }
 
-// === impl Stamp ===
-
 impl FileStamp {
-    /// Takes the stamp of a regular file.
+    /// Builds the stamp of a regular file, and fails for any other kind of file.
     pub(crate) fn from_metadata(metadata: &Metadata) -> io::Result<Self> {
         if !metadata.is_file() {
             return Err(io::Error::other("not a regular file"));
@@ -313,8 +298,8 @@ fn list_directory(path: &str, selection: &FileSelection) -> PathListing {
     members.listing(selection)
 }
 
-/// Lists the files that match a pattern. It says itself whether it means hidden
-/// ones.
+/// Lists the files that match a pattern. Hidden files match only if the pattern spells out their
+/// dot.
 fn list_matches(path: &str, selection: &FileSelection) -> PathListing {
     if let Err(error) = fs::metadata(pattern_base(path)) {
         return if is_absent(&error) {
@@ -345,8 +330,7 @@ fn list_matches(path: &str, selection: &FileSelection) -> PathListing {
     members.listing(selection)
 }
 
-/// Whether a name is that of an editor's backup or a package manager's
-/// left-over.
+/// Returns whether a name belongs to an editor's backup or a package manager's leftover file.
 fn is_left_over(name: &str) -> bool {
     let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
     name.ends_with('~')
@@ -356,22 +340,22 @@ fn is_left_over(name: &str) -> bool {
         || extension.starts_with("rpm")
 }
 
-/// Whether an error says that nothing is there.
+/// Returns whether an error means that the path does not exist.
 fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
 }
 
-/// The path that stands for no file at all.
+/// The path that is configured to mean no file at all.
 pub(crate) const NULL_DEVICE: &str = "/dev/null";
 
-/// Why a directory is refused. Whoever gets to see it has most likely not made
-/// the directory.
+/// The error for a directory in place of a file. The user has most likely not created the directory
+/// on purpose.
 const NOT_A_FILE: &str = "the path is a directory, not a file: Docker creates a \
                           directory when the file to mount does not exist";
 
 #[cfg(test)]
 impl FileSelection {
-    /// Any name.
+    /// A selection that accepts any name.
     pub(crate) const ANY: Self = Self {
         extensions: &[],
         excluded: &[],

@@ -1,5 +1,5 @@
-//! The kinds of problems that files can have, and the problems of paths in any format. Those of
-//! a file's content are described beside its format.
+//! The kinds of problems that files can have, and the problems of paths in any format. Problems of
+//! a file's content are described in the module of its format.
 
 use std::io::ErrorKind;
 use std::pin::pin;
@@ -35,13 +35,15 @@ pub(crate) const NO_FILES: ProblemKind = ProblemKind::info("no_files");
 pub(crate) const FILE_WATCH_FAILS: ProblemKind = ProblemKind::info("file_watch_fails");
 pub(crate) const DOUBTFUL_FILE: ProblemKind = ProblemKind::info("doubtful_file");
 
-/// How long the first load may take before it is a problem. No names are served meanwhile.
+/// The time after which a running first load is reported as a problem. No names are served
+/// meanwhile.
 pub(crate) const SLOW_FIRST_LOAD: Duration = Duration::from_secs(2);
 
-/// How long a later load may take before it is a problem. The old content is served meanwhile.
+/// The time after which a running reload is reported as a problem. The old content is served
+/// meanwhile.
 pub(crate) const SLOW_RELOAD: Duration = Duration::from_secs(30);
 
-/// Makes the problems of these faults the only ones that a reporter has about paths.
+/// Replaces the path problems of `reporter` with those for `path_errors`.
 pub(crate) fn report_paths(
     reporter: &ProblemReporter,
     target: &MonitorConfig,
@@ -56,7 +58,7 @@ pub(crate) fn report_paths(
     });
     let described: Vec<_> = described.collect();
     for kind in [FILE_MISSING, FILE_UNREADABLE, FILE_TOO_LARGE, NO_FILES] {
-        // The registry would not keep more, and so would log them again at each look.
+        // The registry would not keep more, and would log the excess again on each scan.
         let of_kind = || {
             described
                 .iter()
@@ -71,7 +73,7 @@ pub(crate) fn report_paths(
     }
 }
 
-/// Returns the problem that `path` is read, but its changes are not noticed.
+/// Returns the problem that `path` is read, but its changes are not detected.
 pub(crate) fn too_many_includes(target: &MonitorConfig, path: &str, limit: usize) -> Problem {
     let paths = subject(target);
     let title = format!("The zones of {paths} include more than {limit} files.");
@@ -83,7 +85,7 @@ pub(crate) fn too_many_includes(target: &MonitorConfig, path: &str, limit: usize
         .with_plugin(target.plugin)
 }
 
-/// Writes the log line of a problem that a fault has caused.
+/// Logs the problem that was raised for a path error.
 pub(crate) fn log_path(target: &MonitorConfig, path_error: &PathError, problem: &Problem) {
     let (plugin, kind, path) = (target.plugin, target.kind, &path_error.path);
     let (problem, hint) = (problem.kind.code, &*problem.remedy);
@@ -118,7 +120,7 @@ pub(crate) fn cause(target: &MonitorConfig, path_error: &PathError) -> String {
     }
 }
 
-/// Returns the sentences that say how to fix a fault.
+/// Returns the sentences that say how to fix a path error.
 pub(crate) fn remedy(target: &MonitorConfig, path_error: &PathError) -> String {
     let path = std::path::absolute(&*path_error.path).unwrap_or_else(|_| (*path_error.path).into());
     let path = path.display();
@@ -207,7 +209,8 @@ pub(crate) fn raise_watch_fails(
     });
 }
 
-/// Runs `load`, and keeps a problem raised for as long as it takes more than `patience`.
+/// Runs `load`, and raises a problem if it takes longer than `slow_after`. The problem is cleared
+/// when it finishes.
 pub(crate) async fn while_loading<T>(
     target: &MonitorConfig,
     slow_after: Duration,
@@ -304,7 +307,7 @@ fn path_problem(
     })
 }
 
-/// Names all paths of a directive by the first one.
+/// Returns a label for all paths of a directive, based on the first one.
 fn subject(target: &MonitorConfig) -> String {
     match &target.paths[..] {
         [] => format!("the inline entries of {}", target.plugin),

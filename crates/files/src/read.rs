@@ -1,4 +1,4 @@
-//! Reads one file within bounds, and tells whether it is worth taking.
+//! Reads one file within a size limit, and detects whether it is unchanged or still being written.
 
 use std::hash::DefaultHasher;
 use std::hash::Hasher as _;
@@ -9,63 +9,59 @@ use std::time::SystemTime;
 
 use crate::paths::FileStamp;
 
-/// A file to read, and what is known of it.
+/// A request to read one file, with the state needed to detect unchanged or half-written content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReadRequest {
-    /// Its path.
     pub(crate) path: Arc<str>,
-    /// Digest of the content in effect.
+    /// The digest of the currently loaded content, if any.
     pub(crate) digest: Option<u64>,
-    /// Whether the file has kept its size for so long that nobody can be in
-    /// the middle of writing it.
+    /// Whether the size has been stable for long enough to assume that no write is in progress.
     pub(crate) settled: bool,
-    /// Whether no content at all is to be believed.
+    /// Whether an empty file is accepted as complete.
     pub(crate) may_be_empty: bool,
 }
 
-/// What reading a file gave.
+/// The result of reading a file and comparing it with the loaded content.
 #[derive(Debug)]
 pub(crate) enum ReadResult {
-    /// Somebody is writing it: look again soon.
+    /// The file seems to be half written, and should be read again soon.
     Unsettled,
-    /// The content in effect.
+    /// The content equals the loaded one.
     Unchanged(FileVersion),
-    /// Another content.
+    /// The content is new.
     Changed {
-        /// What was read.
+        /// The metadata and digest of the new content.
         seen: FileVersion,
-        /// The content.
         text: Vec<u8>,
     },
 }
 
-/// A content that was read.
+/// The metadata and content digest of a file at the time that it was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileVersion {
-    /// Stamp of the file when it was opened.
+    /// The stamp of the file when it was opened.
     pub(crate) stamp: FileStamp,
-    /// Digest of the content.
     pub(crate) digest: u64,
-    /// Whether there is any content.
+    /// Whether the file is non-empty.
     pub(crate) has_content: bool,
-    /// Whether the file was modified so recently that one more change could
-    /// leave the stamp as it is.
+    /// Whether the file was modified so recently that another change could leave the stamp
+    /// unchanged.
     pub(crate) recent: bool,
 }
 
-/// Why a file was not read.
+/// The reason why a file could not be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileReadError {
-    /// It cannot be opened or read.
+    /// Opening or reading the file failed.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// It is longer than this many octets.
+    /// The file is larger than this number of bytes.
     #[error("larger than {} MiB", .0 >> 20)]
     TooLarge(u64),
 }
 
-/// Reads a file of at most `max_size` octets. `takes_parts` says whether one that ends
-/// with a line is taken while more may follow. Blocks.
+/// Reads a file of at most `max_size` bytes. With `accepts_partial`, a file that ends with a
+/// complete line is accepted even if more may follow. Blocks.
 pub(crate) fn read(
     request: &ReadRequest,
     max_size: u64,
@@ -82,7 +78,7 @@ pub(crate) fn read(
         }
         text => text?,
     };
-    // A writer may have come and gone during the read.
+    // A writer may have changed the file during the read.
     let is_short =
         (text.len() as u64) < stamp.size || FileStamp::from_metadata(&file.metadata()?)? != stamp;
     let text = portolan_text::decode(text);
@@ -101,8 +97,8 @@ pub(crate) fn read(
     Ok(ReadResult::Changed { seen, text })
 }
 
-/// Whether a file looks as though its writer is not done. Writers fill a
-/// buffer and write it out, so that what is there ends within a line.
+/// Returns whether a file seems to be incomplete. Writers flush whole buffers, so partial content
+/// usually ends in the middle of a line.
 fn is_half_written(text: &[u8], has_more: bool, request: &ReadRequest) -> bool {
     match text.last() {
         Some(&last) => !request.settled && (last != b'\n' || has_more),
@@ -110,15 +106,14 @@ fn is_half_written(text: &[u8], has_more: bool, request: &ReadRequest) -> bool {
     }
 }
 
-/// Digest that tells one content from another.
+/// Hashes the content of a file, to detect changes.
 fn digest(text: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(text);
     hasher.finish()
 }
 
-/// Whether a modification is as recent as the clock of a file system is
-/// coarse.
+/// Returns whether a modification time is within the timestamp granularity of the present.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 fn is_recent(modified: SystemTime) -> bool {
     let now = SystemTime::now();
@@ -128,7 +123,8 @@ fn is_recent(modified: SystemTime) -> bool {
     distance < TIMESTAMP_GRANULARITY
 }
 
-/// File systems stamp with the kernel's tick, 10 ms at worst; some round.
+/// An upper bound on the granularity of file timestamps. File systems use the kernel's tick, 10 ms
+/// at worst, and some round further.
 const TIMESTAMP_GRANULARITY: Duration = Duration::from_millis(50);
 
 #[cfg(test)]
@@ -251,7 +247,7 @@ mod tests {
         assert!(!seen.recent);
     }
 
-    /// Writes a file and orders it read, as one that has just changed.
+    /// Writes a file and returns a request to read it, as if it had just changed.
     fn request(dir: &TempDir, text: &[u8]) -> ReadRequest {
         let path = dir.path().join("hosts");
         fs::write(&path, text).unwrap();
@@ -263,6 +259,5 @@ mod tests {
         }
     }
 
-    /// The bound in these tests.
     const MAX_SIZE: u64 = 1 << 20;
 }

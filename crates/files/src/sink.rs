@@ -1,4 +1,4 @@
-//! Where the changes of a task go, and who hears that they are served.
+//! Sends a task's changes to the record table and signals when they are served.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,35 +10,33 @@ use tokio::sync::watch;
 
 use crate::stopped::FileTaskError;
 
-/// A running task as others see it.
+/// The readiness and health signals of a running file task.
 #[derive(Clone, Debug)]
 pub struct FileTaskHandle {
-    /// Becomes true once what the files said at first is served. A file that is
-    /// not there does not hold it up.
+    /// Becomes `true` once the initial contents of the files are served. Missing files do not delay
+    /// it.
     pub ready: watch::Receiver<bool>,
-    /// Becomes true once all files are there, understood and served.
+    /// Becomes `true` once all files exist, have been parsed and are served.
     pub complete: watch::Receiver<bool>,
     /// The files that cannot be parsed at all. A hosts file is never among them.
     pub broken: watch::Receiver<BTreeSet<Arc<str>>>,
 }
 
-/// Where the changes of a task go.
+/// The sender of a file task's batches and readiness signals.
 #[derive(Debug)]
 pub(crate) struct BatchSink {
-    /// To the record table.
+    /// The channel to the record table.
     changes: mpsc::Sender<ChangeBatch>,
-    /// Told when the first changes are served; gone from then on.
+    /// Signalled when the first batch is served. `None` once that batch has been sent.
     ready: Option<watch::Sender<bool>>,
-    /// Told when all files are served; gone from then on.
+    /// Signalled when all files are served. `None` once that batch has been sent.
     complete: Option<watch::Sender<bool>>,
-    /// Told which files cannot be parsed.
+    /// Publishes the set of files that cannot be parsed.
     broken: watch::Sender<BTreeSet<Arc<str>>>,
 }
 
-// === impl Outlet ===
-
 impl BatchSink {
-    /// One that has sent nothing yet, and who hears of it.
+    /// Creates a sink and the handle that observes it.
     pub(crate) fn new(changes: mpsc::Sender<ChangeBatch>) -> (Self, FileTaskHandle) {
         let (ready_tx, ready) = watch::channel(false);
         let (complete_tx, complete) = watch::channel(false);
@@ -59,7 +57,7 @@ impl BatchSink {
         )
     }
 
-    /// Notes whether a file is there and cannot be parsed.
+    /// Records whether a file exists but cannot be parsed.
     pub(crate) fn set_broken(&self, path: &Arc<str>, is_broken: bool) {
         self.broken.send_if_modified(|broken| match is_broken {
             true => broken.insert(Arc::clone(path)),
@@ -67,14 +65,14 @@ impl BatchSink {
         });
     }
 
-    /// Whether it has sent nothing yet.
+    /// Returns whether the first batch has not been sent yet.
     pub(crate) fn is_fresh(&self) -> bool {
         self.ready.is_some()
     }
 
-    /// Sends changes, if any; the first time in any case, and then tells who
-    /// waits once they are served. The rows are whole once the task `has_all`
-    /// that they are made of, and no file is broken.
+    /// Sends `changes` if there are any or a signal is pending. The first batch signals `ready`
+    /// once it is served. `complete` is signalled the first time that `has_all` is set and no file
+    /// is broken.
     pub(crate) async fn publish(
         &mut self,
         changes: Vec<SourceChange>,
@@ -94,7 +92,7 @@ impl BatchSink {
     }
 }
 
-/// Tells who waits that a batch is served.
+/// Returns a callback that sets all `signals` to `true` once a batch is served.
 fn announce(signals: Vec<watch::Sender<bool>>) -> Box<dyn FnOnce() + Send> {
     Box::new(move || {
         for sender in signals {

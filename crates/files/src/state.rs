@@ -1,12 +1,12 @@
-//! Decides which files to read, what to keep although it is gone, and when to
-//! look again. Knows neither clock nor disk.
+//! The state machine that decides which files to read, which vanished files to keep, and when to
+//! scan again. It uses neither a clock nor the disk.
 //!
 //! ```text
 //!             listed            read: Changed
 //!   (none) ----------> Found ------------------> Loaded
 //!                       ^ |                       |  ^
 //!         read: failed, | | stamp differs, due    |  | listed again, or the
-//!         Unsettled     +-+                       v  | listing is not to be had
+//!         Unsettled     +-+                       v  | listing is unavailable
 //!                                                Gone
 //!                                                 |
 //!                                                 | GONE_GRACE
@@ -14,16 +14,15 @@
 //!                                             withdrawn
 //! ```
 //!
-//! Whatever happens to a file, the rows that were last read from it stay in
-//! effect until it was read again or, as a member of a directory or of a
-//! pattern, is known to have been removed:
+//! The rows last read from a file are served until it is read again or, if it belongs to a
+//! directory or a pattern, is known to have been removed:
 //!
-//! - A configured path that is missing says nothing about its files. A single
-//!   file that vanished, like a directory that was unmounted, keeps its rows.
-//! - A directory that can be listed and no longer holds a file has lost it. A
-//!   grace covers writers that remove and create.
-//! - One within it that cannot be listed says nothing about its own files.
-//! - A file that became empty may be in the middle of truncate and write.
+//! - A missing configured path proves nothing about its files. A single file that vanished keeps
+//!   its rows, as does a directory that was unmounted.
+//! - A file is removed if its directory can be listed and does not contain it. A grace period
+//!   covers writers that delete and recreate files.
+//! - A subdirectory that cannot be listed proves nothing about its own files.
+//! - A file that became empty may be between truncation and rewriting.
 //! - A file that ends within a line, or is open for writing, may be half written.
 
 use std::collections::BTreeMap;
@@ -39,39 +38,34 @@ use crate::paths::PathListing;
 use crate::read::FileVersion;
 use crate::read::ReadRequest;
 
-/// What is known of the files of one directive.
+/// The tracked state of all files of one directive.
 #[derive(Debug)]
 pub(crate) struct FileTracker {
-    /// Configured paths, in their order.
+    /// The configured paths, in order.
     roots: Vec<ConfiguredPath>,
-    /// Files by path.
     entries: BTreeMap<Arc<str>, TrackedFile>,
-    /// Whether there was a look already: what the first one finds has no past
-    /// and is taken as it is, so that the start waits for nobody.
+    /// Whether the first scan is done. Files found by the first scan are accepted without waiting
+    /// for them to settle, so that startup is not delayed.
     started: bool,
 }
 
-/// What follows from a look at the configured paths.
+/// The files to read and to withdraw after a scan of the configured paths.
 #[derive(Debug, Default)]
 pub(crate) struct ScanPlan {
-    /// Files to read.
     pub(crate) reads: Vec<ReadRequest>,
-    /// Files whose rows are to be withdrawn.
     pub(crate) withdrawn: Vec<Arc<str>>,
 }
 
-/// A path that does not supply what it should.
+/// An error of a configured path, or of a file or directory below one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PathError {
-    /// A configured path, or a file or directory below one.
     pub(crate) path: Arc<str>,
-    /// What is wrong with it.
     pub(crate) kind: PathErrorKind,
-    /// Whether content that was read from the path earlier is still in effect.
+    /// Whether content that was read from the path earlier is still served.
     pub(crate) has_old_content: bool,
 }
 
-/// What is wrong with a path.
+/// The reason why a path cannot be loaded completely.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PathErrorKind {
     /// A configured path does not exist.
@@ -86,55 +80,51 @@ pub(crate) enum PathErrorKind {
     Unreadable(io::ErrorKind, String),
 }
 
-/// What reading a file came to.
+/// The outcome of a request to read a file, as reported to the `FileTracker`.
 #[derive(Debug)]
 pub(crate) enum ReadOutcome {
-    /// It is being written.
+    /// The content seems to be half written.
     Unsettled,
-    /// A program has written to it and has not closed it yet.
+    /// A program has written to the file and has not closed it yet.
     OpenForWriting,
-    /// It was read, and is in effect from now on.
+    /// The file was read, and this version is now the loaded one.
     Read(FileVersion),
-    /// It cannot be read.
+    /// The file cannot be read.
     Failed(PathErrorKind),
 }
 
-/// A configured path.
+/// A path from the configuration, with its current error.
 #[derive(Debug)]
 struct ConfiguredPath {
-    /// The path.
     path: Arc<str>,
     error: Option<PathErrorKind>,
 }
 
-/// One file.
+/// The tracked state of one file.
 #[derive(Debug, Default)]
 struct TrackedFile {
-    /// Index of the configured path that lists it.
+    /// The index of the configured path that lists the file.
     root: usize,
-    /// Its stamp when last looked at.
+    /// The stamp from the last scan.
     stamp: Option<FileStamp>,
-    /// When its size was first seen to differ.
+    /// The time at which the last change of size was detected.
     size_changed: Option<Instant>,
-    /// Since when it is empty although the content in effect is not.
+    /// The time since which the file has been empty although the loaded content is not.
     emptied: Option<Instant>,
-    /// Since when it is missing from the listing.
+    /// The time since which the file has been missing from the listing.
     gone: Option<Instant>,
-    /// When to read it although its stamp is the same.
+    /// The time at which to read the file even if its stamp is unchanged.
     due: Option<Instant>,
-    /// Content in effect.
+    /// The currently loaded version.
     loaded: Option<FileVersion>,
-    /// Whether the content in effect is to be read anew.
+    /// Whether the file must be read and parsed again even if it is unchanged.
     forgotten: bool,
-    /// Whether the last attempt to read it found it open for writing.
+    /// Whether the last attempt to read the file found it open for writing.
     is_open: bool,
     error: Option<PathErrorKind>,
 }
 
-// === impl Files ===
-
 impl FileTracker {
-    /// Knows the configured paths and has not looked yet.
     pub(crate) fn new(paths: &[String]) -> Self {
         let roots = paths.iter().map(|path| ConfiguredPath {
             path: path.as_str().into(),
@@ -147,7 +137,7 @@ impl FileTracker {
         }
     }
 
-    /// Knows a further path, behind the others.
+    /// Appends another configured path.
     pub(crate) fn add(&mut self, path: &str) {
         self.roots.push(ConfiguredPath {
             path: path.into(),
@@ -155,7 +145,8 @@ impl FileTracker {
         });
     }
 
-    /// Takes what the configured paths stand for, in their order.
+    /// Processes one listing per configured path, in order, and returns the files to read and to
+    /// withdraw.
     pub(crate) fn observe(&mut self, listings: Vec<PathListing>, now: Instant) -> ScanPlan {
         let mut plan = ScanPlan::default();
         let mut listed = BTreeSet::new();
@@ -201,7 +192,7 @@ impl FileTracker {
         plan
     }
 
-    /// Whether a path is missing, or a file cannot be read or has yet to be.
+    /// Returns whether a path is missing, or a file is unreadable or has not been read yet.
     pub(crate) fn is_incomplete(&self) -> bool {
         let is_unread =
             |it: &TrackedFile| it.error.is_some() || it.loaded.is_none() || it.forgotten;
@@ -210,7 +201,7 @@ impl FileTracker {
         self.roots.iter().any(has_error) || self.entries.values().any(is_unread)
     }
 
-    /// Returns the current faults: those of configured paths first, then those of files.
+    /// Returns the current errors: those of configured paths first, then those of files.
     pub(crate) fn errors(&self) -> Vec<PathError> {
         let roots = self.roots.iter().enumerate().filter_map(|(index, root)| {
             let mut entries = self.entries.values();
@@ -236,7 +227,7 @@ impl FileTracker {
         entry.is_some_and(|it| it.emptied.is_some() || (it.is_open && it.due.is_some()))
     }
 
-    /// Takes what an order came to.
+    /// Records the outcome of a read request.
     pub(crate) fn complete(&mut self, request: &ReadRequest, outcome: ReadOutcome, now: Instant) {
         let Some(entry) = self.entries.get_mut(&request.path) else {
             return;
@@ -256,15 +247,14 @@ impl FileTracker {
         }
     }
 
-    /// Makes the next look order every file read, and every content count as
-    /// new.
+    /// Makes the next scan read every file and treat its content as new.
     pub(crate) fn forget(&mut self) {
         for entry in self.entries.values_mut() {
             entry.forgotten = true;
         }
     }
 
-    /// When to look again at the latest, if at all.
+    /// Returns the earliest time at which a timer requires another scan, if any.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.entries
             .values()
@@ -279,7 +269,7 @@ impl FileTracker {
             .min()
     }
 
-    /// The files in effect, in the order of the configured paths.
+    /// Returns the loaded files, in the order of the configured paths.
     pub(crate) fn in_order(&self) -> Vec<Arc<str>> {
         let entries = self.entries.iter();
         let mut loaded: Vec<_> = entries
@@ -293,13 +283,13 @@ impl FileTracker {
             .collect()
     }
 
-    /// How many files are in effect.
+    /// Returns the number of loaded files.
     pub(crate) fn loaded_count(&self) -> usize {
         let entries = self.entries.values();
         entries.filter(|entry| entry.loaded.is_some()).count()
     }
 
-    /// Takes a file that a configured path lists.
+    /// Updates the state of one listed file, and adds a read request to `plan` if needed.
     fn observe_file(
         &mut self,
         root: usize,
@@ -332,8 +322,8 @@ impl FileTracker {
         }
     }
 
-    /// Withdraws the files that a listing has been without for long enough, but
-    /// for those that `may_exist` all the same, by configured path and path.
+    /// Withdraws the files that have been missing from the listings for the grace period. Files for
+    /// which `may_exist(root, path)` is true are kept.
     fn retire(
         &mut self,
         listed: &BTreeSet<Arc<str>>,
@@ -364,18 +354,14 @@ impl FileTracker {
     }
 }
 
-// === impl Fault ===
-
 impl From<io::Error> for PathErrorKind {
     fn from(error: io::Error) -> Self {
         Self::Unreadable(error.kind(), error.to_string())
     }
 }
 
-// === impl Entry ===
-
 impl TrackedFile {
-    /// Takes a stamp; whether the file is to be read.
+    /// Records a new stamp, and returns whether the file should be read.
     fn observe(&mut self, stamp: FileStamp, started: bool, now: Instant) -> bool {
         let known = self.stamp.replace(stamp);
         if started && known.is_none_or(|known| known.size != stamp.size) {
@@ -392,15 +378,15 @@ impl TrackedFile {
             self.emptied = None;
         }
         let due = self.due.is_some_and(|due| due <= now);
-        // Only a successful read ends a fault, and a change of permissions keeps the stamp.
+        // Only a successful read clears an error, and a change of permissions does not change the
+        // stamp.
         let differs = self.error.is_some() || self.loaded.is_none_or(|seen| seen.stamp != stamp);
-        // A file that is waited for is left alone until then, unless it
-        // changes meanwhile.
+        // A file with a scheduled retry is not read before then, unless it changes.
         let waited_for = self.due.is_some() && !due && known == Some(stamp);
         (differs && !waited_for) || due || self.forgotten
     }
 
-    /// The order to read the file.
+    /// Builds the request to read the file, and clears its timers.
     fn read_request(&mut self, path: Arc<str>, now: Instant) -> ReadRequest {
         self.due = None;
         let settled = self
@@ -419,7 +405,7 @@ impl TrackedFile {
     }
 }
 
-/// Whether a path is in one of some directories, at any depth.
+/// Returns whether `path` is below one of `directories`, at any depth.
 fn is_below(path: &str, directories: &BTreeSet<Arc<str>>) -> bool {
     let mut above = Path::new(path).ancestors().skip(1);
     above.any(|above| {
@@ -429,22 +415,22 @@ fn is_below(path: &str, directories: &BTreeSet<Arc<str>>) -> bool {
     })
 }
 
-/// How long a member of a directory or of a pattern has to be gone before its
-/// rows are withdrawn. Covers a writer that removes the file and creates it.
+/// The time for which a file of a directory or pattern must be missing before its rows are
+/// withdrawn. It covers writers that delete and recreate the file.
 pub(crate) const GONE_GRACE: Duration = Duration::from_secs(2);
 
-/// How long a file has to be empty before that counts. Covers a writer that
-/// truncates the file and then takes its time.
+/// The time for which a file must stay empty before it is loaded as empty. It covers writers that
+/// truncate the file and write it later.
 pub(crate) const EMPTY_GRACE: Duration = Duration::from_secs(2);
 
-/// How long a file that ends within a line has to keep its size before it
-/// counts as complete.
+/// The time for which a file that ends within a line must keep its size before it is considered
+/// complete.
 pub(crate) const SETTLED_AFTER: Duration = Duration::from_millis(500);
 
-/// When to read a file again that was being written.
+/// The delay before a half-written file is read again.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// When to read a file again that was modified just before it was read.
+/// The delay before re-reading a file that was modified just before it was read.
 const VERIFY_AFTER: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 
 use tokio::task;
 
-/// Why a task cannot go on.
+/// The reason why a file task has stopped.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileTaskError {
-    /// Nobody takes the rows any more.
+    /// The channel to the record table is closed.
     #[error("the record table has shut down")]
     NoTable,
-    /// The blocking pool did not finish a piece of work.
+    /// A job on the blocking pool panicked or was cancelled.
     #[error("reading the files was interrupted")]
     Interrupted(#[source] task::JoinError),
 }

@@ -1,33 +1,34 @@
-//! The settings of a follower.
+//! The settings of a file monitor.
 
 use std::time::Duration;
 
 use crate::paths::FileSelection;
 
-/// What to follow, and how.
+/// The paths that a `FileMonitor` watches, and the limits and messages for their format.
 #[derive(Clone, Debug)]
 pub(crate) struct MonitorConfig {
-    /// Name of the directive in logs.
+    /// The name of the directive, for logs.
     pub(crate) plugin: &'static str,
-    /// What the files are, in logs.
+    /// The description of the files in logs, such as "hosts file".
     pub(crate) kind: &'static str,
-    /// How a log says that a path is not there.
+    /// The log message for a missing path.
     pub(crate) missing: &'static str,
-    /// Files, directories and patterns.
+    /// The files, directories and patterns to monitor.
     pub(crate) paths: Vec<String>,
     /// Paths that stock configurations name whether or not the user has files there.
     pub(crate) optional: &'static [&'static str],
-    /// Which members of directories and matches of patterns count.
+    /// The rules that select files from directories and patterns.
     pub(crate) selection: FileSelection,
-    /// Longest file that is read, in octets.
+    /// The maximum file size, in bytes.
     pub(crate) max_size: u64,
-    /// The remedy for a file that is longer.
+    /// The remedy for a file that exceeds `max_size`.
     pub(crate) size_remedy: &'static str,
-    /// How often to look even if no change is reported. `None` looks once.
+    /// The polling interval, which applies even without change notifications. With `None`, there is
+    /// only one scan.
     pub(crate) reload: Option<Duration>,
-    /// Whether to ask the operating system for change notification.
+    /// Whether to use inotify.
     pub(crate) notify: bool,
-    /// Whether a file counts that ends with a line, though more may follow: what it
-    /// says so far is right.
+    /// Whether a file that ends with a complete line is accepted although more may follow, because
+    /// a prefix of it is valid.
     pub(crate) accepts_partial: bool,
 }

@@ -1,10 +1,8 @@
-//! Files of Traefik's dynamic configuration: the names that their routers are
-//! for, and the task that follows the files of one `traefik-externals`
-//! directive.
+//! Traefik's dynamic configuration files: extracts the host names of their routers, and monitors
+//! the files of one `traefik-externals` directive.
 //!
-//! A file is a template first, then YAML or TOML, and then routers with rules.
-//! Nothing but the rules is looked at: whether Traefik would take the rest of a
-//! file is for Traefik to say.
+//! A file is rendered as a template, parsed as YAML or TOML, and searched for routers with rules.
+//! Only the rules are examined; the rest of the file is not validated.
 
 mod config;
 mod env_file;
@@ -24,22 +22,21 @@ pub use metrics::TraefikMetrics;
 pub use router::router_with;
 pub use task::TraefikTask;
 
-/// Name of the directive in logs.
 const PLUGIN: &str = "traefik-externals";
 
-/// Longest file that is read, in octets; also of variables.
+/// The maximum size of a Traefik file or an env file, in bytes.
 pub const MAX_FILE_SIZE: u64 = 1 << 20;
 
-/// Files that a directory stands for at most; the first by name.
+/// The maximum number of files read from a directory. The first ones by name are used.
 pub const MAX_FILES: usize = 1000;
 
-/// Names that one directive may have.
+/// The maximum number of names per directive.
 pub const MAX_NAMES: usize = 100_000;
 
-/// Extensions of the files that count.
+/// The extensions of the files that are read.
 pub const EXTENSIONS: [&str; 3] = ["yml", "yaml", "toml"];
 
-/// Files that are not read: by custom they hold middleware and no routers.
+/// The files that are skipped, because by convention they contain middleware and no routers.
 pub const EXCLUDED: [&str; 4] = [
     "middleware.yml",
     "authentik_middleware.yml",

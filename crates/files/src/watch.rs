@@ -1,8 +1,7 @@
-//! Wakes a task when the operating system reports a change to a set of places.
+//! Wakes a task when inotify reports a change to a set of paths.
 //!
-//! A report only says that it is worth looking; what changed is for the look
-//! to find out. That makes lost, doubled and late reports harmless, and lets
-//! one permit stand for any number of them.
+//! A notification only triggers a scan, which finds out what changed. Lost, duplicate and late
+//! notifications are therefore harmless, and any number of them can be coalesced into one wakeup.
 
 use std::io;
 use std::path::Path;
@@ -17,54 +16,50 @@ use crate::blocking::blocking;
 use crate::inotify::InotifySubscription;
 use crate::watch_paths::WatchPaths;
 
-/// Follows a changing set of places.
+/// A debounced source of change notifications for a set of paths that can be replaced.
 #[derive(Debug)]
 pub(crate) struct PathWatcher {
-    /// Stored whenever a change is reported.
+    /// Notified on every change event.
     wake: Arc<Notify>,
-    /// Whether to ask for reports at all.
+    /// Whether inotify is used at all.
     enabled: bool,
-    /// Places that are watched.
     watch_paths: WatchPaths,
-    /// The subscription to their changes.
     subscription: Option<Arc<InotifySubscription>>,
-    /// Whether the operator was told of the present trouble.
+    /// Whether the last attempt to subscribe failed, so that its error has already been returned.
     reported: bool,
 }
 
-/// Tells whether a program is in the middle of writing a watched file.
+/// A handle for checking whether a program is in the middle of writing a watched file.
 #[derive(Clone, Debug)]
 pub(crate) struct WriterProbe(Option<Arc<InotifySubscription>>);
 
-/// Why a change may go unreported.
+/// The reason why change notifications are wholly or partly unavailable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WatchError {
-    /// There is no subscription at all.
+    /// The inotify instance cannot be created.
     #[error("no change notification: {0}{remedy}", remedy = remedy(.0))]
     Unavailable(#[source] io::Error),
-    /// Some places are not covered.
+    /// Some paths cannot be watched.
     #[error(
         "no change notification for {failed} of {all} paths: {cause}{}",
         remedy(cause)
     )]
     Partial {
-        /// Places that are not covered.
+        /// The number of paths that cannot be watched.
         failed: usize,
-        /// Places in all.
+        /// The total number of paths.
         all: usize,
-        /// Why the last of them is not.
+        /// The error of the last path that failed.
         #[source]
         cause: io::Error,
     },
-    /// The thread that does it was ended.
+    /// The blocking job that sets up the watches was interrupted.
     #[error("no change notification: the setup was interrupted")]
     Ended,
 }
 
-// === impl Watcher ===
-
 impl PathWatcher {
-    /// Watches nothing yet, and never will unless enabled.
+    /// Creates a watcher without any paths. It does nothing unless `enabled` is set.
     pub(crate) fn new(enabled: bool) -> Self {
         Self {
             wake: Arc::new(Notify::new()),
@@ -75,10 +70,10 @@ impl PathWatcher {
         }
     }
 
-    /// Waits until changes were reported and have ceased for [`QUIET`], or go
-    /// on for [`QUIET_LIMIT`].
+    /// Waits for a change, and then until changes have stopped for [`DEBOUNCE`] or have continued
+    /// for [`MAX_DEBOUNCE`].
     ///
-    /// Cancel safe in so far as whoever drops it looks at the places anyway.
+    /// Cancel safe as long as the caller scans the paths after dropping the future.
     pub(crate) async fn changed(&self) {
         self.wake.notified().await;
         let limit = Instant::now() + MAX_DEBOUNCE;
@@ -90,11 +85,11 @@ impl PathWatcher {
         }
     }
 
-    /// Watches these places instead of those so far. A new subscription calls
-    /// for one more look, since nobody watched while it was made. An error is
-    /// returned once until the trouble ends.
+    /// Replaces the watched paths. A new subscription triggers one more scan, because changes may
+    /// have been missed while it was set up. Of consecutive failures, only the first returns an
+    /// error.
     ///
-    /// The old subscription ends after the new one has begun.
+    /// The old subscription ends only after the new one has begun.
     pub(crate) async fn set_paths(&mut self, watch_paths: WatchPaths) -> Result<(), WatchError> {
         if !self.enabled || (self.subscription.is_some() && watch_paths == self.watch_paths) {
             return Ok(());
@@ -120,24 +115,20 @@ impl PathWatcher {
         self.reported
     }
 
-    /// Returns a view of the writers of the places that are watched now.
+    /// Returns a probe for writers of the paths that are currently watched.
     pub(crate) fn writers(&self) -> WriterProbe {
         WriterProbe(self.subscription.clone())
     }
 }
 
-// === impl Writers ===
-
 impl WriterProbe {
-    /// Returns whether a program has begun to write a file less than [`WRITER_PATIENCE`] before
-    /// `now`, and has not closed it. Blocks.
+    /// Returns whether a program began to write a file less than [`WRITER_TIMEOUT`] before `now`,
+    /// and has not closed it. Blocks.
     pub(crate) fn is_writing(&self, path: &Path, now: std::time::Instant) -> bool {
         let since = self.0.as_ref().and_then(|it| it.written_since(path));
         since.is_some_and(|since| now.saturating_duration_since(since) < WRITER_TIMEOUT)
     }
 }
-
-// === impl WatchError ===
 
 impl WatchError {
     /// Returns whether a limit of inotify is the cause. The text of the error names the limit.
@@ -149,7 +140,8 @@ impl WatchError {
     }
 }
 
-/// Subscribes to the changes of places. Blocks for a moment.
+/// Subscribes to changes of the paths, and also returns an error if some cannot be watched. Blocks
+/// briefly.
 fn subscribe(
     wake: &Arc<Notify>,
     watch_paths: WatchPaths,
@@ -161,9 +153,9 @@ fn subscribe(
     Ok((subscription, watch_paths, shortfall))
 }
 
-/// What to do about a refusal for lack of room. Linux has a limit for
-/// subscriptions and one for places, and says either with the words of another
-/// trouble (inotify(7)).
+/// Returns the remedy if `error` means that an inotify limit was reached, and otherwise an empty
+/// string. Linux reports the limits on watches and instances with misleading error codes; see
+/// `inotify(7)`.
 fn remedy(error: &io::Error) -> &'static str {
     match Errno::from_io_error(error) {
         Some(Errno::NOSPC) => WATCH_LIMIT_REMEDY,
@@ -172,22 +164,19 @@ fn remedy(error: &io::Error) -> &'static str {
     }
 }
 
-/// How long a writer has to close a file. One that takes longer is assumed to keep the file open
-/// permanently, and is not waited for again until it has closed it.
+/// The time that a writer has to close a file. One that takes longer is assumed to keep the file
+/// open permanently, and is not waited for again until it has closed it.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long changes have to cease before a look: a writer writes in several
-/// steps.
+/// The time without changes that precedes a scan, because writers write in several steps.
 const DEBOUNCE: Duration = Duration::from_millis(50);
 
-/// When to look even though changes go on.
+/// The maximum delay of a scan while changes continue.
 const MAX_DEBOUNCE: Duration = Duration::from_millis(250);
 
-/// Remedy where no more places can be watched.
 const WATCH_LIMIT_REMEDY: &str =
     ": raise fs.inotify.max_user_watches, which all processes of a user id share";
 
-/// Remedy where no more subscriptions can be made.
 const INSTANCE_LIMIT_REMEDY: &str =
     ": raise fs.inotify.max_user_instances, which all processes of a user id share";
 
@@ -283,7 +272,7 @@ mod tests {
         woken(&watcher).await.expect_err("nobody watches");
     }
 
-    /// Waits for a while for a report.
+    /// Waits up to 400 ms for a change notification.
     async fn woken(watcher: &PathWatcher) -> Result<(), tokio::time::error::Elapsed> {
         tokio::time::timeout(Duration::from_millis(400), watcher.changed()).await
     }

@@ -1,12 +1,12 @@
-//! Which places to watch so that a change of a path is noticed.
+//! Determines which files and directories to watch so that any change to a configured path is
+//! noticed.
 //!
-//! Watching a file is not enough: it may be replaced, be reached through
-//! symbolic links that are replaced (a Kubernetes `ConfigMap` swaps the link
-//! `..data`), or not exist yet. Watching its directory is not enough either: a
-//! file that is mounted over (`docker run -v hosts:/etc/hosts`) changes without
-//! any sign in the directory it is seen in. So a path is followed component by
-//! component: each directory that holds a link on the way, the last directory
-//! that exists, and the file itself are the points to watch.
+//! Watching a file is not enough: it may be replaced, be reached through symbolic links that are
+//! replaced (a Kubernetes `ConfigMap` swaps the link `..data`), or not exist yet. Watching its
+//! directory is not enough either: a bind-mounted file (`docker run -v hosts:/etc/hosts`) changes
+//! without any event in the directory where it appears. So a path is resolved component by
+//! component, and the watches cover each directory that contains a link on the way, the last
+//! directory that exists, and the file itself.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -25,8 +25,8 @@ use crate::paths::is_pattern;
 use crate::paths::matches;
 use crate::paths::pattern_base;
 
-/// Places to watch, each with its device and inode: a place that was replaced
-/// by another of the same path has to be watched anew.
+/// The files and directories to watch. Each has its device and inode, because a replacement at the
+/// same path needs a new watch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WatchPaths(BTreeMap<PathBuf, WatchedPath>);
 
@@ -40,10 +40,8 @@ struct WatchedPath {
 /// The name that stands for all entries of a directory. No file can have it.
 pub(crate) const ANY_NAME: &str = "/";
 
-// === impl Points ===
-
 impl WatchPaths {
-    /// Adds what a configured path depends on, given what it stands for.
+    /// Adds the paths that the configured `path` depends on, given its current listing.
     pub(crate) fn add_configured(&mut self, path: &str, listing: &PathListing) {
         if is_pattern(path) {
             self.add_resolved(&pattern_base(path));
@@ -62,25 +60,26 @@ impl WatchPaths {
         }
     }
 
-    /// The places in a fixed order.
+    /// Returns the paths to watch, in sorted order.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
         self.0.keys().map(PathBuf::as_path)
     }
 
-    /// Returns the entries of a place whose changes matter, which may be [`ANY_NAME`].
+    /// Returns the entries of a watched directory whose changes matter, which may include
+    /// [`ANY_NAME`].
     pub(crate) fn names(&self, directory: &Path) -> impl Iterator<Item = &OsStr> {
         let names = self.0.get(directory).into_iter().flat_map(|it| &it.names);
         names.map(OsString::as_os_str)
     }
 
-    /// Adds what one path depends on: walks it from the top and follows
-    /// symbolic links as the kernel does.
+    /// Adds the paths that `path` depends on, resolving it from the root and following symbolic
+    /// links as the kernel does.
     pub(crate) fn add_resolved(&mut self, path: &Path) {
         let Ok(path) = std::path::absolute(path) else {
             return;
         };
         let mut rest: VecDeque<OsString> = path.components().filter_map(step).collect();
-        // A directory without a symbolic link in its own path.
+        // `at` is always a directory with no symbolic link in its own path.
         let mut at = PathBuf::from("/");
         let mut links = 0;
         while let Some(next) = rest.pop_front() {
@@ -90,7 +89,7 @@ impl WatchPaths {
             }
             let child = at.join(&next);
             let Ok(metadata) = fs::symlink_metadata(&child) else {
-                // Whatever appears here later, it begins with this directory.
+                // The rest of the path can only appear through a change in this directory.
                 self.add(&at, &next);
                 return;
             };
@@ -117,15 +116,14 @@ impl WatchPaths {
                 return;
             }
         }
-        // The path is a directory: what it holds counts, and so does what
-        // becomes of itself.
+        // The path is a directory: watch its entries, and its own entry in its parent.
         self.add(&at, ANY_NAME.as_ref());
         if let Some((parent, name)) = at.parent().zip(at.file_name()) {
             self.add(parent, name);
         }
     }
 
-    /// Adds the directories in which the wildcards of a pattern look.
+    /// Adds the directories that the wildcard components of a pattern match.
     fn add_wildcard_directories(&mut self, path: &str) {
         let components: Vec<Component<'_>> = Path::new(path).components().collect();
         for end in 1..components.len() {
@@ -145,7 +143,7 @@ impl WatchPaths {
         }
     }
 
-    /// Adds an entry of a directory.
+    /// Watches the entry `name` of `directory`.
     fn add(&mut self, directory: &Path, name: &OsStr) {
         if let Ok(metadata) = fs::metadata(directory) {
             self.insert(directory.to_owned(), &metadata);
@@ -157,7 +155,7 @@ impl WatchPaths {
         }
     }
 
-    /// Adds a place while there is room.
+    /// Adds a path, unless the limit has been reached.
     fn insert(&mut self, path: PathBuf, metadata: &Metadata) {
         if self.0.len() < MAX_WATCH_PATHS {
             self.0.entry(path).or_default().identity = (metadata.dev(), metadata.ino());
@@ -165,7 +163,8 @@ impl WatchPaths {
     }
 }
 
-/// The part of a path that a walk from the top takes as a step.
+/// Returns the name of a path component, or `None` if it does not change the directory during
+/// resolution.
 fn step(component: Component<'_>) -> Option<OsString> {
     match component {
         Component::Normal(name) => Some(name.to_owned()),
@@ -174,12 +173,11 @@ fn step(component: Component<'_>) -> Option<OsString> {
     }
 }
 
-/// Symbolic links on the way of one path, as Linux has it (`path_resolution`
-/// in section 7 of the manual).
+/// The maximum number of symbolic links in one path, as on Linux; see `path_resolution(7)`.
 const MAX_LINKS: usize = 40;
 
-/// Places that one directive watches; changes beyond are found by the regular
-/// look. A user of Linux may watch 8192 places or more.
+/// The maximum number of paths that one directive watches; polling finds the changes to any others.
+/// Linux allows each user at least 8192 watches.
 const MAX_WATCH_PATHS: usize = 1024;
 
 #[cfg(test)]
@@ -245,7 +243,7 @@ mod tests {
         );
     }
 
-    /// The places below `dir` that are watched for a path.
+    /// Returns the paths below `dir` that are watched for the path `tail`.
     fn watched_paths(dir: &TempDir, tail: &str) -> Vec<String> {
         let root = dir.path().canonicalize().unwrap();
         let path = format!("{}/{tail}", root.display());

@@ -1,4 +1,4 @@
-//! Keeps a file that is read at intervals from being used half written.
+//! Prevents a periodically read file from being used while it is half written.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,10 +16,8 @@ pub struct WriteWatch {
     watcher: PathWatcher,
 }
 
-// === impl WriteWatch ===
-
 impl WriteWatch {
-    /// Starts to watch a file. Where the system reports no changes, no writer is ever seen.
+    /// Starts to watch a file. If inotify is unavailable, no writer is ever detected.
     pub async fn new(path: &Path) -> Self {
         let mut watch = Self {
             path: path.into(),
@@ -39,7 +37,7 @@ impl WriteWatch {
         (!self.is_written().await).then_some(result)
     }
 
-    /// Watches what the path leads to now.
+    /// Updates the watches to what the path currently resolves to.
     async fn follow(&mut self) {
         let path = Arc::clone(&self.path);
         let watch_paths = blocking(move || {

@@ -1,8 +1,8 @@
-//! Zone files: the task that follows those of one `file` or `auto` directive.
+//! Zone files: the task that monitors the files of one `file` or `auto` directive.
 //!
-//! A zone file is taken whole or not at all, and what it includes is followed as well.
-//! What a change leads to is decided by its content: the serial of the file counts if it
-//! rose, and is raised if it did not.
+//! A zone file is accepted as a whole or not at all, and its included files are monitored too. A
+//! change is detected by content: the serial in the file is used if it has increased, and is raised
+//! otherwise.
 
 mod config;
 mod examine;
@@ -18,5 +18,5 @@ pub use examine::ZoneFileFinding;
 pub use examine::examine;
 pub use task::ZoneFileTask;
 
-/// Zone files that one directory stands for at most; the first by name.
+/// The maximum number of zone files read from one directory. The first ones by name are used.
 pub const MAX_FILES: usize = 10_000;

@@ -1,4 +1,4 @@
-//! Where the API server is, and who we are there.
+//! Locates the API server and loads the credentials for it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,42 +11,41 @@ use portolan_transport::{
 
 use crate::kubeconfig::{self, KubeconfigContext};
 
-/// How an API server is reached. Its files are read for each request, because tokens and
-/// certificates are renewed; the context stays the one that it was opened with.
+/// The source of an API server's address and credentials. Its files are read again for each
+/// request, because tokens and certificates are rotated; the context name stays fixed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterAccess {
-    /// The kubeconfig; none within a cluster.
+    /// The path of the kubeconfig, or `None` for the in-cluster service account.
     kubeconfig: Option<PathBuf>,
-    /// The name of the context.
+    /// The name of the kubeconfig context.
     pub(crate) cluster: Arc<str>,
 }
 
-/// Why an API server cannot be asked.
+/// An error in locating an API server or loading its credentials.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ClusterAccessError(String);
 
-/// What one request needs.
+/// The address and credentials for one request to the API server.
 pub(crate) struct ApiEndpoint {
-    /// Where the server listens.
     pub(crate) address: ServerEndpoint,
-    /// What stands before each path.
+    /// The path prefix of the server's URL.
     pub(crate) prefix: String,
-    /// The `Authorization` field.
+    /// The value of the `Authorization` header.
     pub(crate) authorization: Option<HeaderValue>,
 }
 
-/// Where a pod has the files of its ServiceAccount.
+/// The directory in which a pod finds the files of its service account.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-// === impl Access ===
-
 impl ClusterAccess {
-    /// That of a kubeconfig, or else of the pod that this process runs in. Sends nothing.
+    /// Opens the context `name` of a kubeconfig or, without one, the pod's service account. Sends
+    /// no request.
     ///
     /// # Errors
     ///
-    /// If there is neither, or a file cannot be used.
+    /// Fails if there is no kubeconfig and the process is not in a pod, or if a file is unreadable
+    /// or invalid.
     pub fn open(kubeconfig: Option<&Path>, name: Option<&str>) -> Result<Self, ClusterAccessError> {
         let context = context(kubeconfig, name)?;
         let cluster = context.name.as_str().into();
@@ -57,13 +56,11 @@ impl ClusterAccess {
         })
     }
 
-    /// What the files say now.
+    /// Reads the files again and returns the current address and credentials.
     pub(crate) fn endpoint(&self) -> Result<ApiEndpoint, ClusterAccessError> {
         endpoint(context(self.kubeconfig.as_deref(), Some(&self.cluster))?)
     }
 }
-
-// === impl AccessError ===
 
 impl From<CertificateError> for ClusterAccessError {
     fn from(error: CertificateError) -> Self {
@@ -77,7 +74,7 @@ impl From<&str> for ClusterAccessError {
     }
 }
 
-/// A context of a kubeconfig, or else that of this pod.
+/// Loads a context from a kubeconfig or, without one, from the pod's service account.
 fn context(
     kubeconfig: Option<&Path>,
     name: Option<&str>,
@@ -107,7 +104,7 @@ fn context(
     })
 }
 
-/// How the server of a context is asked.
+/// Builds the address, TLS configuration and credentials for the server of a context.
 fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ClusterAccessError> {
     let no_url = "'server' in the kubeconfig is not a URL: use one such as https://192.0.2.1:6443";
     let (scheme, rest) = context
@@ -123,7 +120,7 @@ fn endpoint(context: KubeconfigContext) -> Result<ApiEndpoint, ClusterAccessErro
     let server = HostPort::parse(host, port).ok_or(no_url)?;
     let prefix = prefix.trim_end_matches('/').to_owned();
     if scheme == "http" {
-        // No credentials travel in the clear.
+        // Never send credentials over plain HTTP.
         return Ok(ApiEndpoint {
             address: ServerEndpoint::Tcp(server),
             prefix,

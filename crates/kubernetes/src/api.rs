@@ -1,4 +1,4 @@
-//! Requests to an API server: lists in pages, and the beginning of a watch.
+//! Requests to the API server: paginated lists, and the start of watches.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,51 +18,47 @@ use crate::kind::ResourceKind;
 use crate::object::{KubeObject, ObjectSet};
 use crate::retry::ApiRequestError;
 
-/// An API server.
+/// An HTTP client for list and watch requests to one Kubernetes API server.
 pub(crate) struct ApiServerClient {
-    /// How it is reached.
     pub(crate) access: ClusterAccess,
-    /// The labels and annotations that are needed. One that ends in `/` is a prefix.
+    /// The keys of the labels and annotations to keep. A key that ends in `/` is a prefix.
     pub(crate) keys: Vec<String>,
-    /// Where its tasks run.
+    /// The tracker for connection and watcher tasks.
     pub(crate) tasks: TaskTracker,
-    /// Ends them.
+    /// The token that cancels these tasks.
     pub(crate) stop: CancellationToken,
 }
 
-/// All objects of a path.
+/// The result of listing all objects of an API path.
 #[derive(Default)]
 pub(crate) struct ListResponse {
-    /// The objects.
     pub(crate) objects: ObjectSet,
-    /// The resource version that a watch goes on from.
+    /// The resource version from which a watch continues.
     pub(crate) revision: String,
-    /// Whether there was no room for all.
+    /// Whether some objects were dropped because of the size limits.
     pub(crate) is_truncated: bool,
 }
 
-/// Most octets of an event.
+/// The maximum size of a watch event, in bytes.
 const MAX_LINE: usize = 4 << 20;
 
-/// Most octets of a page.
+/// The maximum size of a page, in bytes.
 const MAX_PAGE: usize = 32 << 20;
 
-/// How many objects a page has.
+/// The number of objects requested per page.
 const PAGE_SIZE: u16 = 500;
 
-/// The same after a page was too long.
+/// The number of objects per page after a page has exceeded `MAX_PAGE`.
 const SMALL_PAGE_SIZE: u16 = 50;
 
-/// Most pages of a list.
+/// The maximum number of pages per list.
 const MAX_PAGES: usize = 2_048;
 
-/// How long the head of a response may take, and then a page.
+/// The timeout for the headers of a response, and again for the body of a page.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-// === impl Api ===
-
 impl ApiServerClient {
-    /// Lists the objects of a path. Those that are as `known` are shared with it.
+    /// Lists the objects of a path. Unchanged objects share their allocation with `known`.
     pub(crate) async fn list(
         &self,
         kind: ResourceKind,
@@ -85,7 +81,8 @@ impl ApiServerClient {
         }
     }
 
-    /// The events of a path since a resource version, for so many seconds.
+    /// Starts a watch of a path from the resource version `revision`. The server ends it after
+    /// `seconds`.
     pub(crate) async fn watch(
         &self,
         path: &str,
@@ -100,7 +97,7 @@ impl ApiServerClient {
         Ok(BodyLines::new(Box::pin(self.get(&target)).await?, MAX_LINE))
     }
 
-    /// Reads all pages from the `first` on.
+    /// Reads all pages of a list, starting with the request target `first`.
     async fn pages(
         &self,
         kind: ResourceKind,
@@ -122,7 +119,7 @@ impl ApiServerClient {
                     .is_none();
             })
             .unwrap_or_default();
-            // Whatever else answers with status 200 must not pass for an empty cluster.
+            // An unrelated 200 response must not be mistaken for an empty cluster.
             let revision = page["metadata"]["resourceVersion"]
                 .as_str()
                 .filter(|_| page.get("items").is_some());
@@ -141,7 +138,8 @@ impl ApiServerClient {
         Err(ApiRequestError::Protocol("the list has too many pages"))
     }
 
-    /// Sends a request, and once more if its credentials are refused: they may just have changed.
+    /// Sends a GET request. Retries once after a 401, because the credentials may just have been
+    /// rotated.
     async fn get(&self, target: &str) -> Result<Incoming, ApiRequestError> {
         let mut was_refused = false;
         loop {
@@ -173,7 +171,7 @@ impl ApiServerClient {
     }
 }
 
-/// A text as a value in a query (RFC 3986 §2.1).
+/// Percent-encodes a query parameter value (RFC 3986 §2.1).
 fn escaped(text: &str) -> String {
     percent_encoded(text, b"")
 }

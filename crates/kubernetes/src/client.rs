@@ -1,4 +1,4 @@
-//! Sharing watchers between directives, and so across a reload.
+//! Shares watchers between directives, and thereby across reloads.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -14,38 +14,34 @@ use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
 use crate::watcher::{KindWatcher, WatchSnapshot, WatcherContext};
 
-/// The clients of a process.
+/// The registry of a process's Kubernetes clients, through which directives share them.
 pub struct KubernetesClients {
-    /// Where metrics are registered, with the first client.
+    /// The registry in which the metrics are registered when the first client is created.
     registry: Registry,
-    /// The metrics.
     families: Mutex<Option<Arc<KubernetesMetrics>>>,
-    /// The clients, for as long as a source has them.
+    /// The clients that are still used by a source.
     clients: Mutex<Vec<Weak<KubernetesClient>>>,
 }
 
-/// The watchers of one cluster, for directives whose selectors look at keys that it keeps.
+/// The watchers of one cluster, shared by all directives whose selectors use only the keys that it
+/// keeps.
 pub struct KubernetesClient {
-    /// What they share.
     pub(crate) shared: Arc<WatcherContext>,
-    /// The watches, for as long as a source has them.
+    /// The watches that are still used by a source.
     watches: Mutex<Vec<Weak<WatchHandle>>>,
 }
 
-/// Keeps a watcher running.
+/// A handle that keeps a watcher running and gives access to its objects.
 pub(crate) struct WatchHandle {
-    /// Its kind.
     pub(crate) kind: ResourceKind,
-    /// Its namespace; empty for all.
+    /// The watched namespace, or an empty string for all.
     namespace: String,
-    /// What it knows.
+    /// The watcher's current state.
     pub(crate) listing: watch::Receiver<WatchSnapshot>,
 }
 
-// === impl Clients ===
-
 impl KubernetesClients {
-    /// None yet.
+    /// Creates an empty registry of clients.
     pub fn new(registry: &Registry) -> Self {
         Self {
             registry: registry.clone(),
@@ -54,11 +50,12 @@ impl KubernetesClients {
         }
     }
 
-    /// The client for a directive. Its tasks end with `stop` at the latest.
+    /// Returns a suitable existing client for a directive, or creates one. Its tasks end at the
+    /// latest when `stop` is cancelled.
     ///
     /// # Errors
     ///
-    /// If somebody else has registered the metrics.
+    /// Fails if the names of the metrics are already registered.
     pub fn client(
         &self,
         access: ClusterAccess,
@@ -95,10 +92,8 @@ impl KubernetesClients {
     }
 }
 
-// === impl Client ===
-
 impl KubernetesClient {
-    /// The watch of a kind in a namespace, which is started unless it runs.
+    /// Returns the watch of a kind in a namespace, and starts it if it is not running.
     pub(crate) fn watch(
         &self,
         kind: ResourceKind,

@@ -1,4 +1,4 @@
-//! What a source is told.
+//! The configuration of a `k8s_gateway` directive.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use portolan_text::LabelSelector;
 
 use crate::kind::ResourceKind;
 
-/// Name of the directive.
+/// The name of the directive, for logs and problems.
 pub const PLUGIN: &str = "k8s_gateway";
 
 /// The prefixes of the annotations of external-dns, unless others are configured.
@@ -17,62 +17,61 @@ const DEFAULT_PREFIXES: [&str; 2] = [
     "external-dns.alpha.kubernetes.io/",
 ];
 
-/// What a source is told. An empty list of classes, namespaces or selectors takes all.
+/// The configuration of one `k8s_gateway` directive. An empty list of classes, namespaces or
+/// selectors matches everything.
 #[derive(Clone, Debug, Default)]
 pub struct KubernetesConfig {
-    /// The zones that names are made in.
+    /// The zones in which names are created.
     pub zones: Vec<Name>,
-    /// The kinds that give names, by precedence; none for the usual ones.
+    /// The kinds that produce names, in order of precedence. `None` selects the default kinds.
     pub resources: Option<Vec<ResourceKind>>,
-    /// TTL in seconds.
+    /// The default TTL of records, in seconds.
     pub ttl: u32,
     /// The Services that are name servers, each as `NAME.NAMESPACE`.
     pub servers: Vec<String>,
-    /// The namespaces that are listed.
+    /// The namespaces in which objects are listed.
     pub namespaces: Vec<String>,
-    /// The classes of Ingresses that count.
+    /// The Ingress classes to include.
     pub ingress_classes: Vec<String>,
-    /// The classes of Gateways that count.
+    /// The Gateway classes to include.
     pub gateway_classes: Vec<String>,
-    /// The Gateways that count, each as `[NAMESPACE/]NAME`.
+    /// The Gateways to include, each as `[NAMESPACE/]NAME`.
     pub gateways: Vec<String>,
     /// The namespaces in which Gateways are listed, instead of `namespaces`.
     pub gateway_namespaces: Vec<String>,
-    /// The labels of a Gateway have to match all of these.
+    /// The selectors that the labels of a Gateway must all match.
     pub gateway_labels: Vec<LabelSelector>,
-    /// The types of Services that count.
+    /// The Service types to include.
     pub service_types: Vec<&'static str>,
     /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
     pub annotation_prefixes: Vec<String>,
-    /// The labels of a Service have to match one of these.
+    /// The selectors of which the labels of a Service must match at least one.
     pub service_selectors: Vec<LabelSelector>,
-    /// The labels of every object have to match all of these.
+    /// The selectors that the labels of every object must all match.
     pub labels: Vec<LabelSelector>,
-    /// The same for annotations.
+    /// The selectors that the annotations of every object must all match.
     pub annotations: Vec<LabelSelector>,
-    /// Whether Nodes have their external addresses, and not the internal ones.
+    /// Whether the external addresses of Nodes are used instead of the internal ones.
     pub external_nodes: bool,
-    /// Where objects without an address point.
+    /// The default targets for objects without an address.
     pub targets: Vec<AddressTarget>,
-    /// The name that they are aliases of instead.
+    /// The default CNAME target for objects without an address, used instead of `targets`.
     pub alias: Option<Name>,
-    /// How long an object keeps addresses that it has lost.
+    /// The time for which an object keeps its last addresses after they disappear from its status.
     pub address_hold: Duration,
-    /// How long the names of a deleted object stay.
+    /// The time for which the names of a deleted object are still served.
     pub linger: Duration,
-    /// Whether objects are read as external-dns reads them, for publishers alone.
+    /// Whether objects are interpreted as external-dns does and only published, not served.
     pub publish_only: bool,
 }
 
-// === impl Config ===
-
 impl KubernetesConfig {
-    /// Whether a name is within one of the zones.
+    /// Returns whether `name` is within one of the zones.
     pub fn covers(&self, name: &Name) -> bool {
         self.zones.iter().any(|zone| name.is_within(zone))
     }
 
-    /// The kinds that give names, by precedence.
+    /// Returns the kinds that produce names, in order of precedence.
     pub(crate) fn kinds(&self) -> &[ResourceKind] {
         self.resources.as_deref().unwrap_or(&[
             ResourceKind::Ingress,
@@ -83,7 +82,7 @@ impl KubernetesConfig {
         ])
     }
 
-    /// Returns the namespaces in which a kind is listed; none for the whole cluster.
+    /// Returns the namespaces in which a kind is listed. An empty slice means the whole cluster.
     pub(crate) fn namespaces_of(&self, kind: ResourceKind) -> &[String] {
         match kind {
             ResourceKind::Node | ResourceKind::Namespace => &[],
@@ -102,7 +101,8 @@ impl KubernetesConfig {
         configured.chain(defaults.map(|prefix| -> &str { prefix }))
     }
 
-    /// The labels and annotations that are needed, each once. One that ends in `/` is a prefix.
+    /// Returns the keys of the labels and annotations to keep, without duplicates. A key that ends
+    /// in `/` is a prefix.
     pub(crate) fn selected_keys(&self) -> Vec<String> {
         // The default prefixes are always kept, so that directives can share their watches.
         let mut keys = DEFAULT_PREFIXES.map(str::to_owned).to_vec();

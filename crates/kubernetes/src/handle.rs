@@ -1,4 +1,5 @@
-//! What others see of a source: how far it has come, and why objects are left out.
+//! The state of a source that other components can read: its readiness, its errors, and why objects
+//! are skipped.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,15 +17,13 @@ use crate::kind::ResourceKind;
 use crate::outcome::ObjectOmission;
 use crate::records::ZoneRecords;
 
-/// A source at work.
+/// The shared state of a running `k8s_gateway` source, used for readiness checks and diagnostics.
 pub struct KubernetesHandle {
-    /// Its directive.
     config: Arc<KubernetesConfig>,
-    /// The name of its cluster.
     cluster: Arc<str>,
-    /// Its objects. No query takes this lock.
+    /// The source's objects. DNS queries never take this lock.
     inventory: Mutex<ObjectInventory>,
-    /// What keeps it from following them.
+    /// The errors that currently prevent watching the objects.
     pub(crate) errors: Mutex<Vec<KubernetesSourceError>>,
     /// See [`Self::records`].
     pub(crate) records: watch::Sender<Arc<ZoneRecords>>,
@@ -34,28 +33,26 @@ pub struct KubernetesHandle {
     pub(crate) is_ready: watch::Sender<bool>,
     /// See [`Self::is_complete`].
     pub(crate) is_complete: watch::Sender<bool>,
-    /// Whether unknown names of its zones fail.
+    /// Whether queries for unknown names in the zones fail, because the first lists are still
+    /// pending.
     pub(crate) holds_zones: AtomicBool,
-    /// Whether they do so in the root zone, too.
+    /// Whether `holds_zones` also applies to the root zone.
     pub(crate) holds_root: AtomicBool,
 }
 
-/// What keeps a source from following its objects.
+/// An error that prevents a Kubernetes source from watching its objects.
 #[derive(Clone, Debug)]
 pub enum KubernetesSourceError {
-    /// Requests fail with this error; and what may help.
+    /// Requests to the API server fail. Contains the error message and a hint.
     Unreachable(String, &'static str),
-    /// A kind may not be listed.
+    /// The API server forbids listing this kind.
     Forbidden(ResourceKind),
 }
 
-/// Most objects that are told of for one name.
+/// The maximum number of objects that are reported for one name.
 const MAX_REPORTED_OBJECTS: usize = 8;
 
-// === impl Handle ===
-
 impl KubernetesHandle {
-    /// That of a source that knows nothing yet.
     pub(crate) fn new(config: KubernetesConfig, cluster: Arc<str>, now: Instant) -> Self {
         let config = Arc::new(config);
         Self {
@@ -72,37 +69,42 @@ impl KubernetesHandle {
         }
     }
 
-    /// Its directive.
+    /// Returns the configuration of the source's directive.
     pub fn config(&self) -> &KubernetesConfig {
         &self.config
     }
 
-    /// The name of its cluster.
+    /// Returns the name of the cluster, which is that of its kubeconfig context.
     pub fn cluster(&self) -> &Arc<str> {
         &self.cluster
     }
 
-    /// Its records that only a zone can hold.
+    /// Returns a receiver for the records that need a zone, such as TXT and MX, and cannot be
+    /// stored in the record table.
     pub fn records(&self) -> watch::Receiver<Arc<ZoneRecords>> {
         self.records.subscribe()
     }
 
-    /// Whether it is ready, or queries have waited long enough.
+    /// Returns a receiver that becomes `true` once the source is ready or queries have waited long
+    /// enough.
     pub fn has_begun(&self) -> watch::Receiver<bool> {
         self.has_begun.subscribe()
     }
 
-    /// Whether every kind was listed, absent or forbidden (but not all), or a minute has passed.
+    /// Returns a receiver that becomes `true` once every kind is listed, not installed or forbidden
+    /// (unless all are forbidden), or after a minute.
     pub fn is_ready(&self) -> watch::Receiver<bool> {
         self.is_ready.subscribe()
     }
 
-    /// Whether every kind was listed or absent, so that publishers may delete.
+    /// Returns a receiver that becomes `true` once every kind is listed or not installed, so that
+    /// publishers may delete records.
     pub fn is_complete(&self) -> watch::Receiver<bool> {
         self.is_complete.subscribe()
     }
 
-    /// Whether a name must not be denied yet, because the first lists may have it.
+    /// Returns whether `qname` must not be denied yet, because the pending first lists may contain
+    /// it.
     pub fn awaits(&self, qname: &Qname) -> bool {
         let holds = |zone: &Name| {
             qname.is_within(zone) && (!zone.is_root() || self.holds_root.load(Ordering::Acquire))
@@ -110,7 +112,7 @@ impl KubernetesHandle {
         self.holds_zones.load(Ordering::Acquire) && self.config.zones.iter().any(holds)
     }
 
-    /// What keeps it from following its objects.
+    /// Returns the errors that currently prevent watching the objects.
     pub fn errors(&self) -> Vec<KubernetesSourceError> {
         self.errors
             .lock()
@@ -118,7 +120,7 @@ impl KubernetesHandle {
             .clone()
     }
 
-    /// The objects that have a name and give it no answer, and why.
+    /// Returns the objects that mention `name` but provide no answer for it, each with the reason.
     pub fn omissions_for(&self, name: &Name) -> Vec<(RecordSource, ObjectOmission)> {
         let explain = |entry: &InventoryEntry| {
             entry
@@ -133,7 +135,8 @@ impl KubernetesHandle {
             .collect()
     }
 
-    /// The objects that have lost one of these addresses, and for how long they keep it.
+    /// Returns the objects that are holding one of the lost addresses in `values`, each with the
+    /// remaining hold time.
     pub fn address_holds(&self, values: &[String]) -> Vec<(RecordSource, Duration)> {
         let now = Instant::now();
         let remaining_hold = |entry: &InventoryEntry| {
@@ -147,7 +150,7 @@ impl KubernetesHandle {
             .collect()
     }
 
-    /// An object as a source of the table.
+    /// Returns the identifier of an object as a source in the record table.
     pub(crate) fn source(&self, entry: &InventoryEntry) -> RecordSource {
         RecordSource::Kubernetes {
             cluster: Arc::clone(&self.cluster),
@@ -155,7 +158,6 @@ impl KubernetesHandle {
         }
     }
 
-    /// Its objects, locked.
     pub(crate) fn inventory(&self) -> MutexGuard<'_, ObjectInventory> {
         self.inventory
             .lock()

@@ -1,5 +1,6 @@
-//! All objects of one directive: which linger, which keep lost addresses, and which answers for
-//! a name that several have. An object is read again only if it or a kind that it needs changed.
+//! Tracks all objects of one directive: which linger after deletion, which hold lost addresses, and
+//! which wins when several have the same name. An object is evaluated again only if it or a kind
+//! that it depends on has changed.
 
 mod entry;
 #[cfg(test)]
@@ -22,36 +23,32 @@ use crate::records::{self, ZoneRecords};
 
 pub(crate) use self::entry::InventoryEntry;
 
-/// The objects of one directive, and what each has come to.
+/// The objects of one directive, with the names that each produces.
 pub(crate) struct ObjectInventory {
-    /// The directive.
     config: Arc<KubernetesConfig>,
-    /// The objects, in the order of their keys.
+    /// The objects, sorted by key.
     entries: Vec<InventoryEntry>,
-    /// The kinds that were listed, as bits.
+    /// The bit set of the kinds that have been listed.
     known: u16,
-    /// The public address that they were read with.
+    /// The public addresses with which the objects were last evaluated.
     public: PublicAddresses,
-    /// Until when publishers leave names without an address as they are: the address may have
-    /// been lost just before the start.
+    /// The end of the startup period in which publishers leave names without an address unchanged,
+    /// because the address may have been lost just before the start.
     grace: Option<Instant>,
 }
 
-/// What is counted of one kind.
+/// The counts of objects and names of one kind, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KindStats {
-    /// Objects with names.
+    /// The number of objects that have names.
     pub(crate) objects: i64,
-    /// Their names.
+    /// The total number of names of these objects.
     pub(crate) names: i64,
-    /// Objects that are left out, by [`Reason::COUNTED`].
+    /// The number of objects with omissions, for each reason in [`OmissionReason::COUNTED`].
     pub(crate) left_out: [i64; OmissionReason::COUNTED.len()],
 }
 
-// === impl Inventory ===
-
 impl ObjectInventory {
-    /// Knows no object.
     pub(crate) fn new(config: Arc<KubernetesConfig>, now: Instant) -> Self {
         Self {
             grace: Some(now + config.address_hold),
@@ -62,7 +59,8 @@ impl ObjectInventory {
         }
     }
 
-    /// Takes all objects as they are now, and the bits of the kinds that were listed.
+    /// Updates the inventory from the current objects. `known` is the bit set of the kinds that
+    /// have been listed.
     pub(crate) fn update(
         &mut self,
         listed: ObjectSet,
@@ -107,8 +105,8 @@ impl ObjectInventory {
         }
     }
 
-    /// Hands over the objects that have changed since the last time. Gives the records of zones,
-    /// if these may have changed.
+    /// Calls `each` for every object that has changed since the last call, with a flag for the
+    /// startup grace period. Returns the merged zone records if they may have changed.
     pub(crate) fn drain_changes(
         &mut self,
         each: &mut dyn FnMut(&mut InventoryEntry, bool),
@@ -131,12 +129,11 @@ impl ObjectInventory {
         })
     }
 
-    /// The objects.
     pub(crate) fn entries(&self) -> &[InventoryEntry] {
         &self.entries
     }
 
-    /// When something changes without an event.
+    /// Returns the earliest time at which a timer changes the result.
     pub(crate) fn due(&self) -> Option<Instant> {
         self.entries
             .iter()
@@ -145,7 +142,7 @@ impl ObjectInventory {
             .min()
     }
 
-    /// The kinds that have to be watched, as bits.
+    /// Returns the bit set of the kinds that must be watched.
     pub(crate) fn needs(&self) -> u16 {
         let mut needs = self
             .entries
@@ -160,7 +157,7 @@ impl ObjectInventory {
         needs
     }
 
-    /// How many objects and names there are.
+    /// Counts the objects, names and omissions of each kind.
     pub(crate) fn stats(&self) -> [KindStats; ResourceKind::COUNT] {
         let mut stats = [KindStats::default(); ResourceKind::COUNT];
         for entry in &self.entries {
@@ -179,7 +176,7 @@ impl ObjectInventory {
         stats
     }
 
-    /// Notes which objects came, changed or went.
+    /// Merges a new list into the entries, marking objects as added, changed or deleted.
     fn merge(&mut self, listed: ObjectSet, now: Instant) {
         let (mut listed, mut new) = (listed.0.into_iter().peekable(), Vec::new());
         for entry in &mut self.entries {
@@ -201,8 +198,8 @@ impl ObjectInventory {
         }
     }
 
-    /// Hides the names for which another object comes first: by its kind, unless all kinds add
-    /// up, and then with an address before an alias.
+    /// Hides the names for which another object takes precedence. Objects rank by kind (except with
+    /// `publish_only`, where all kinds are merged), and then addresses rank before aliases.
     fn hide_shadowed_names(&mut self) {
         let kinds = if self.config.publish_only {
             &[]

@@ -1,5 +1,5 @@
-//! The JSON of lists and events. Fields that nothing looks at are skipped while they are read,
-//! and the items of a list are handed over one by one.
+//! Parses the JSON of lists and events. Unused fields are skipped during parsing, and the items of
+//! a list are passed to a callback one by one.
 
 use std::fmt;
 
@@ -9,43 +9,42 @@ use serde_json::{Map, Value};
 use crate::kind::ResourceKind;
 use crate::object;
 
-/// What all values of one text are read with.
+/// The settings and the element budget for parsing one JSON document.
 struct JsonParseState<'a> {
-    /// The kind of the objects.
     kind: ResourceKind,
-    /// The labels and annotations that are needed.
+    /// The keys of the labels and annotations to keep.
     keys: &'a [String],
-    /// Takes the items of a list.
+    /// The callback for each item of a list.
     item: &'a mut dyn FnMut(&Value),
-    /// How many more elements of arrays the current object may have.
+    /// The number of array elements that the current object may still keep.
     element_budget: usize,
 }
 
-/// Reads one value.
+/// A serde visitor that deserializes one JSON value and drops its unused fields.
 struct PruningVisitor<'r, 'a>(&'r mut JsonParseState<'a>, JsonContext);
 
-/// Where a value stands.
+/// The position of a value in the JSON document, which determines the fields that are kept.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonContext {
-    /// It is the whole text.
+    /// The root of the document.
     Top,
-    /// It is the `items` of a list.
+    /// The `items` array of a list.
     Items,
-    /// It is the labels or the annotations of an object.
+    /// The labels or annotations of an object, of which only the needed ones are kept.
     Pairs,
-    /// It is a map of labels that are all kept.
+    /// A map of labels that are all kept.
     AllPairs,
-    /// Anywhere else.
+    /// Any other value.
     Field,
 }
 
-/// Most elements that are kept of one array.
+/// The maximum number of elements kept from one array.
 const MAX_ELEMENTS: usize = 2_048;
 
-/// Most elements that are kept of all arrays of one object.
+/// The maximum number of elements kept from all arrays of one object.
 const MAX_ALL_ELEMENTS: usize = 32_768;
 
-/// Reads a text. The `items` of a list go to `item`, and are missing in the result.
+/// Parses a JSON document. The `items` of a list are passed to `item` and are not in the result.
 pub(crate) fn read(
     text: &[u8],
     kind: ResourceKind,
@@ -61,8 +60,6 @@ pub(crate) fn read(
     PruningVisitor(&mut reader, JsonContext::Top)
         .deserialize(&mut serde_json::Deserializer::from_slice(text))
 }
-
-// === impl Pruned ===
 
 impl<'de> DeserializeSeed<'de> for PruningVisitor<'_, '_> {
     type Value = Value;
@@ -147,7 +144,7 @@ impl<'de> Visitor<'de> for PruningVisitor<'_, '_> {
     }
 }
 
-/// The fields that are looked at, at whatever depth.
+/// The names of the fields that are kept, at any depth.
 #[rustfmt::skip]
 const FIELDS: &[&str] = &[
     "address", "addresses", "allowedRoutes", "clusterIP", "clusterIPs", "code", "conditions",

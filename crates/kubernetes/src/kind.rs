@@ -1,6 +1,6 @@
-//! The kinds of objects, and where the API has them.
+//! The supported kinds of Kubernetes objects, and their API paths.
 
-/// A kind of object.
+/// A kind of Kubernetes object that can be watched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResourceKind {
     /// `Ingress`.
@@ -81,39 +81,36 @@ const KINDS: [(ResourceKind, &str, &str, &str); ResourceKind::COUNT] = [
     (ResourceKind::Namespace, "Namespace", "", "namespaces"),
 ];
 
-// === impl Kind ===
-
 impl ResourceKind {
-    /// How many there are.
+    /// The number of kinds.
     pub(crate) const COUNT: usize = 13;
 
-    /// All of them, in order.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         KINDS.iter().map(|it| it.0)
     }
 
-    /// The kind of a name.
+    /// Returns the kind with this API name, such as `HTTPRoute`.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::all().find(|kind| kind.name() == name)
     }
 
-    /// Its name.
+    /// Returns the kind's name in the Kubernetes API.
     pub fn name(self) -> &'static str {
         KINDS[self as usize].1
     }
 
-    /// The rule of a role that allows to follow it.
+    /// Returns the RBAC rule that allows listing and watching this kind.
     pub fn rule(self) -> String {
         let (.., group, resource) = KINDS[self as usize];
         format!("{{apiGroups: ['{group}'], resources: [{resource}], verbs: [list, watch]}}")
     }
 
-    /// Its bit in a set of kinds.
+    /// Returns the kind's bit in a bit set of kinds.
     pub(crate) fn bit(self) -> u16 {
         1 << self as u16
     }
 
-    /// Whether every cluster has it.
+    /// Returns whether the kind is part of Kubernetes itself rather than a custom resource.
     pub(crate) fn is_built_in(self) -> bool {
         matches!(
             self,
@@ -121,7 +118,7 @@ impl ResourceKind {
         )
     }
 
-    /// The versions that it may be served as, the best first.
+    /// Returns the API versions to try, in order of preference.
     pub(crate) fn versions(self) -> &'static [&'static str] {
         match self {
             Self::DnsEndpoint => &["v1alpha1"],
@@ -130,7 +127,8 @@ impl ResourceKind {
         }
     }
 
-    /// The protocols of the listeners that it attaches to; none unless it is a route.
+    /// Returns the listener protocols that a route of this kind can attach to. Empty for other
+    /// kinds.
     pub(crate) fn protocols(self) -> &'static [&'static str] {
         match self {
             Self::HttpRoute | Self::GrpcRoute => &["HTTP", "HTTPS"],
@@ -141,7 +139,8 @@ impl ResourceKind {
         }
     }
 
-    /// The path of its list in a namespace; in all if that is empty.
+    /// Returns the API path that lists this kind in `namespace`, or in all namespaces if that is
+    /// empty.
     pub(crate) fn path(self, version: &str, namespace: &str) -> String {
         let (.., group, resource) = KINDS[self as usize];
         let root = if group.is_empty() { "/api" } else { "/apis/" };

@@ -1,4 +1,4 @@
-//! One context of a kubeconfig, in YAML or JSON.
+//! Reads one context from a kubeconfig in YAML or JSON.
 
 use std::path::{Path, PathBuf};
 
@@ -6,49 +6,45 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_yaml::{NodeId, YamlDocument};
 
-/// A server, and who we are there.
+/// The server address and credentials of one kubeconfig context.
 #[derive(Default)]
 pub(crate) struct KubeconfigContext {
-    /// Its name.
     pub(crate) name: String,
-    /// URL of the server.
+    /// The URL of the API server.
     pub(crate) server: String,
-    /// The name in its certificate, if that is not its host.
+    /// The name to verify in the server's certificate, if it differs from the host.
     pub(crate) server_name: Option<String>,
-    /// The authorities that vouch for it; none for those of the system.
+    /// The trusted CA certificates, or `None` to use those of the system.
     pub(crate) authority: Option<CredentialFile>,
-    /// Our certificate and its key.
+    /// The client certificate and its private key.
     pub(crate) identity: Option<(CredentialFile, CredentialFile)>,
-    /// Our token.
     pub(crate) token: Option<Vec<u8>>,
 }
 
-/// Where something was read, and what.
+/// The content of a file or of inline kubeconfig data, with its origin for error messages.
 pub(crate) struct CredentialFile {
-    /// Its path, or its key in the kubeconfig.
+    /// The path of the file, or the kubeconfig key of inline data.
     pub(crate) path: PathBuf,
-    /// Its content.
     pub(crate) text: Vec<u8>,
 }
 
-/// A map of the document.
+/// An optional mapping within a kubeconfig document.
 #[derive(Clone, Copy)]
 struct KubeconfigSection<'d> {
-    /// The document.
     document: &'d YamlDocument<'d>,
-    /// The map, if it is there.
+    /// The mapping's node, or `None` if it is missing.
     node: Option<NodeId>,
-    /// Where relative paths begin.
+    /// The base directory for relative paths.
     directory: &'d Path,
 }
 
-/// Most octets of a file.
+/// The maximum size of a kubeconfig or credential file, in bytes.
 const MAX_FILE: u64 = 4 << 20;
 
-/// What to do about a way to log in that is not supported.
+/// The remedy for an unsupported authentication method.
 const USE_TOKEN: &str = "give the user the 'token' or 'tokenFile' of a ServiceAccount";
 
-/// Reads a context, or the current one. No error quotes a secret.
+/// Reads the context `name`, or the current one, from a kubeconfig. Errors never quote a secret.
 pub(crate) fn read(path: &Path, name: Option<&str>) -> Result<KubeconfigContext, String> {
     let text = file(path.to_owned())?.text;
     let context = parse(
@@ -59,7 +55,6 @@ pub(crate) fn read(path: &Path, name: Option<&str>) -> Result<KubeconfigContext,
     context.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Reads a file.
 pub(crate) fn file(path: PathBuf) -> Result<CredentialFile, String> {
     match portolan_text::file::read(&path, MAX_FILE) {
         Ok(text) => Ok(CredentialFile { path, text }),
@@ -67,7 +62,7 @@ pub(crate) fn file(path: PathBuf) -> Result<CredentialFile, String> {
     }
 }
 
-/// Reads a context of a text.
+/// Parses the context `name`, or the current one, from the text of a kubeconfig.
 fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<KubeconfigContext, String> {
     let document =
         portolan_yaml::parse(text.trim_start_matches('\u{feff}')).map_err(|it| it.to_string())?;
@@ -122,10 +117,8 @@ fn parse(text: &str, directory: &Path, name: Option<&str>) -> Result<KubeconfigC
     })
 }
 
-// === impl Section ===
-
 impl<'d> KubeconfigSection<'d> {
-    /// The value of a key. One that is null or empty is not there.
+    /// Returns the value of `key`. A null or empty value is treated as missing.
     fn get(self, key: &str) -> Self {
         let node = self
             .node
@@ -134,12 +127,12 @@ impl<'d> KubeconfigSection<'d> {
         Self { node, ..self }
     }
 
-    /// The text of a key.
+    /// Returns the string value of `key`.
     fn text(self, key: &str) -> Option<&'d str> {
         self.document.text(self.get(key).node?)
     }
 
-    /// The context, cluster or user of a name.
+    /// Finds the context, cluster or user (`what`) with the given name.
     fn named(self, what: &str, name: &str) -> Result<Self, String> {
         let list = self.get(&format!("{what}s")).node;
         let items = list.map_or(&[][..], |list| self.document.items(list));
@@ -159,7 +152,8 @@ impl<'d> KubeconfigSection<'d> {
         ))
     }
 
-    /// What `KEY-data` has in base64, or else the file that `KEY` names.
+    /// Returns the decoded value of `KEY-data` or, without it, the content of the file that `KEY`
+    /// names.
     fn pem(self, key: &str) -> Result<Option<CredentialFile>, String> {
         let inline = format!("{key}-data");
         let Some(data) = self.text(&inline) else {

@@ -1,12 +1,13 @@
-//! Objects of a Kubernetes cluster to record changes.
+//! Converts the objects of a Kubernetes cluster to record changes.
 //!
 //! ```text
-//! API server --watcher, one a kind--> objects --inventory, one a directive--> rows, wishes
+//! API server --watcher per kind--> objects --inventory per directive--> rows, desired records
 //! ```
 //!
-//! `object` is what is kept of the JSON, `reading` gives the names of one object, and
-//! `inventory` decides between objects and over time. These and `retry` are pure. Directives
-//! share their watchers through a [`Client`], which sends nothing but GET requests.
+//! `object` holds the retained parts of the JSON, `reader` derives the names of one object, and
+//! `inventory` resolves conflicts between objects and applies timers. These modules and `retry` do
+//! no I/O. Directives share their watchers through a [`KubernetesClient`], which sends only GET
+//! requests.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Metrics of all sources. Those of one cluster add up.
+//! Prometheus metrics of all Kubernetes sources. The values of sources for the same cluster are
+//! summed.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
@@ -9,32 +10,26 @@ use crate::inventory::KindStats;
 use crate::kind::ResourceKind;
 use crate::outcome::OmissionReason;
 
-/// The metric families.
+/// The metrics that all Kubernetes sources of a process share.
 pub(crate) struct KubernetesMetrics {
-    /// Whether all watches of a kind stand.
+    /// Whether all watches of a kind are connected.
     connected: IntGaugeVec,
-    /// Objects with names.
+    /// The number of objects that have names.
     objects: IntGaugeVec,
-    /// Their names.
+    /// The total number of names of these objects.
     names: IntGaugeVec,
-    /// Objects of which something is left out.
+    /// The number of objects with a skipped name or target.
     left_out: IntGaugeVec,
-    /// When a list or an event came last.
+    /// The time of the last list or event.
     last_sync: IntGaugeVec,
-    /// Events received.
     pub(crate) events: IntCounterVec,
-    /// Lists taken over.
     pub(crate) lists: IntCounterVec,
-    /// Lists and watches that failed.
     pub(crate) errors: IntCounterVec,
-    /// For a cluster and a kind, how many watches there are and how many stand.
+    /// For each cluster and kind, the total number of watches and the number of connected ones.
     watches: Mutex<Vec<(String, ResourceKind, i32, i32)>>,
 }
 
-// === impl Families ===
-
 impl KubernetesMetrics {
-    /// Creates the families and registers them.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let gauge = |name: &str, help: &str, labels: &[&str]| {
             let family = IntGaugeVec::new(Opts::new(name, help), labels)?;
@@ -90,7 +85,7 @@ impl KubernetesMetrics {
         })
     }
 
-    /// Notes that a list or an event has come.
+    /// Records the current time as that of the last list or event.
     pub(crate) fn synced(&self, cluster: &str) {
         let seconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         self.last_sync
@@ -98,7 +93,7 @@ impl KubernetesMetrics {
             .set(seconds.cast_signed());
     }
 
-    /// Notes how many more watches there are, and how many more stand.
+    /// Adjusts the total and connected numbers of watches by the deltas `all` and `connected`.
     pub(crate) fn count_watches(
         &self,
         cluster: &str,
@@ -124,7 +119,7 @@ impl KubernetesMetrics {
         watches.push((cluster.to_owned(), kind, all, connected));
     }
 
-    /// Whether any watch of a cluster stands.
+    /// Returns whether any watch of a cluster is connected.
     pub(crate) fn is_watched(&self, cluster: &str) -> bool {
         let watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
         watches
@@ -132,7 +127,7 @@ impl KubernetesMetrics {
             .any(|(own, .., connected)| own == cluster && *connected > 0)
     }
 
-    /// Replaces what one source, which reads these kinds, adds to the gauges.
+    /// Changes one source's contribution to the gauges of `kinds` from `before` to `now`.
     pub(crate) fn recount(
         &self,
         cluster: &str,

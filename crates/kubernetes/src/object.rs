@@ -1,4 +1,4 @@
-//! What is kept of an object. A text that is missing is empty.
+//! The retained fields of Kubernetes objects. A missing string is stored as an empty one.
 
 mod read;
 
@@ -10,55 +10,49 @@ use portolan_text::LabelSelector;
 use crate::config::KubernetesConfig;
 use crate::kind::ResourceKind;
 
-/// What is kept of an object.
+/// The fields of a Kubernetes object that are needed to derive DNS names.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct KubeObject {
-    /// Which one it is.
     pub(crate) key: ObjectKey,
-    /// The labels that are looked at.
+    /// The labels that some directive uses.
     pub(crate) labels: KeyValuePairs,
-    /// The annotations that are looked at.
+    /// The annotations that some directive uses.
     pub(crate) annotations: KeyValuePairs,
     /// The host names of an Ingress, a route or a Node.
     pub(crate) hosts: StringList,
     /// The addresses and names that a controller gave an Ingress, a Service or a Gateway.
     pub(crate) status: StringList,
-    /// The class of an Ingress or a Gateway; the type of a Service.
+    /// The class of an Ingress or a Gateway, or the type of a Service.
     pub(crate) class: Box<str>,
-    /// What only its kind has.
+    /// The fields that are specific to the object's kind.
     pub(crate) spec: ObjectSpec,
 }
 
-/// Tells objects apart.
+/// The identity of a Kubernetes object: its kind, namespace and name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ObjectKey {
-    /// Its kind.
     pub(crate) kind: ResourceKind,
-    /// Its namespace.
     pub(crate) namespace: Box<str>,
-    /// Its name.
     pub(crate) name: Box<str>,
 }
 
-/// Objects in the order of their keys.
+/// A set of Kubernetes objects, sorted by key.
 #[derive(Clone, Default)]
 pub(crate) struct ObjectSet(pub(crate) Vec<Arc<KubeObject>>);
 
-/// Labels or annotations.
+/// A list of string keys and values, such as labels or annotations.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct KeyValuePairs(Box<[(Box<str>, Box<str>)]>);
 
-/// A list of texts.
 pub(crate) type StringList = Box<[Box<str>]>;
 
-/// What only objects of one kind have.
+/// The kind-specific fields of a Kubernetes object.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum ObjectSpec {
-    /// An Ingress has nothing more.
+    /// An Ingress, which has no further fields.
     Ingress,
-    /// Neither has a Namespace.
+    /// A Namespace, which has no further fields.
     Namespace,
-    /// A Service.
     Service(ServiceSpec),
     /// The parents of a route.
     Route(Box<[RouteParent]>),
@@ -72,23 +66,22 @@ pub(crate) enum ObjectSpec {
     Slice(Box<[SliceEndpoint]>),
 }
 
-/// What a Service has.
+/// The retained fields of a Service's `spec`.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct ServiceSpec {
-    /// `externalIPs`, or `externalName`.
+    /// The value of `externalIPs`, or of `externalName`.
     pub(crate) external: StringList,
-    /// `clusterIPs`.
+    /// The value of `clusterIPs`.
     pub(crate) cluster_ips: StringList,
     /// Whether `externalTrafficPolicy` is `Local`.
     pub(crate) is_local: bool,
-    /// `publishNotReadyAddresses`.
+    /// The value of `publishNotReadyAddresses`.
     pub(crate) includes_unready: bool,
 }
 
 /// A Gateway or a ListenerSet that a route refers to.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct RouteParent {
-    /// Which one.
     pub(crate) key: ObjectKey,
     /// The listeners that the route refers to.
     pub(crate) section: ListenerSelector,
@@ -112,20 +105,16 @@ pub(crate) enum AllowedNamespaces {
     Same,
     /// Every namespace.
     All,
-    /// Those whose labels match.
+    /// The namespaces whose labels match the selector.
     Selected(LabelSelector),
 }
 
-/// A listener.
+/// A listener of a Gateway or a ListenerSet.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct GatewayListener {
-    /// Its name.
     pub(crate) name: Box<str>,
-    /// Its host name.
     pub(crate) hostname: Box<str>,
-    /// Its protocol.
     pub(crate) protocol: Box<str>,
-    /// Its port.
     pub(crate) port: Option<u64>,
     /// The namespaces whose routes may attach.
     pub(crate) namespaces: AllowedNamespaces,
@@ -136,36 +125,30 @@ pub(crate) struct GatewayListener {
 /// An RRset of a DNSEndpoint.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct DnsEndpointRecord {
-    /// Its owner.
     pub(crate) name: Box<str>,
-    /// Its type.
     pub(crate) rtype: Box<str>,
-    /// Its values.
     pub(crate) targets: StringList,
-    /// Its TTL.
     pub(crate) ttl: Option<u64>,
-    /// `providerSpecific`.
+    /// The value of `providerSpecific`.
     pub(crate) properties: KeyValuePairs,
 }
 
-/// A pod behind a Service.
+/// An endpoint of an EndpointSlice, usually a pod of a Service.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct SliceEndpoint {
-    /// Its addresses.
     pub(crate) addresses: StringList,
-    /// Its label below the names of the Service.
+    /// The label that names the endpoint below the names of its Service.
     pub(crate) hostname: Box<str>,
-    /// Its Node.
+    /// The name of the Node that runs the pod.
     pub(crate) node: Box<str>,
-    /// Whether it is ready.
     pub(crate) is_ready: bool,
 }
 
-/// Most objects of one list.
+/// The maximum number of objects in one list.
 pub(crate) const MAX_OBJECTS: usize = 65_536;
 
-/// Whether a label or an annotation is kept: it is one of `keys`, begins with one that ends in
-/// `/`, or has a meaning in every configuration.
+/// Returns whether a label or annotation is kept: its key is one of `keys`, begins with one that
+/// ends in `/`, or is used in every configuration.
 pub(crate) fn is_kept_key(key: &str, keys: &[String]) -> bool {
     let selects = |it: &String| key == it || it.ends_with('/') && key.starts_with(it);
     keys.iter().any(selects)
@@ -179,8 +162,6 @@ pub(crate) fn is_kept_key(key: &str, keys: &[String]) -> bool {
                 | "portolan.publish"
         )
 }
-
-// === impl Key ===
 
 impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -200,13 +181,11 @@ impl fmt::Display for ObjectKey {
     }
 }
 
-// === impl Parent ===
-
 impl RouteParent {
-    /// Returns whether a listener has accepted the route, if the status says so.
+    /// Returns whether a listener has accepted the route, or `None` if the status does not say.
     ///
-    /// The most specific verdict counts. Among equally specific ones, such as those of several
-    /// controllers, one that accepts is enough.
+    /// The most specific verdict applies. Among equally specific ones, such as those of several
+    /// controllers, one acceptance is enough.
     pub(crate) fn is_accepted_by(&self, listener: &GatewayListener) -> Option<bool> {
         let verdicts = self.verdicts.iter().filter(|it| it.0.selects(listener));
         let ranked = verdicts.map(|(section, accepted)| {
@@ -216,8 +195,6 @@ impl RouteParent {
     }
 }
 
-// === impl Section ===
-
 impl ListenerSelector {
     /// Returns whether the reference includes a listener.
     pub(crate) fn selects(&self, listener: &GatewayListener) -> bool {
@@ -226,15 +203,12 @@ impl ListenerSelector {
     }
 }
 
-// === impl Objects ===
-
 impl ObjectSet {
-    /// The object of a key.
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<&Arc<KubeObject>> {
         self.0.get(self.search(key).ok()?)
     }
 
-    /// The objects of a kind in a namespace.
+    /// Returns the objects of a kind in a namespace.
     pub(crate) fn in_namespace(&self, kind: ResourceKind, namespace: &str) -> &[Arc<KubeObject>] {
         let order =
             |it: &Arc<KubeObject>| (it.key.kind, &*it.key.namespace).cmp(&(kind, namespace));
@@ -242,8 +216,8 @@ impl ObjectSet {
         &self.0[first..self.0.partition_point(|it| order(it).is_le())]
     }
 
-    /// Adds or replaces an object, and says whether that changes anything. None if there is no
-    /// room.
+    /// Adds or replaces an object, and returns whether that changed anything. Returns `None` if the
+    /// set is full.
     pub(crate) fn put(&mut self, object: Arc<KubeObject>) -> Option<bool> {
         match self.search(&object.key) {
             Ok(index) if self.0[index] == object => return Some(false),
@@ -254,21 +228,18 @@ impl ObjectSet {
         Some(true)
     }
 
-    /// Removes an object, and says whether it was there.
+    /// Removes an object, and returns whether it was present.
     pub(crate) fn remove(&mut self, key: &ObjectKey) -> bool {
         self.search(key).map(|index| self.0.remove(index)).is_ok()
     }
 
-    /// Where the object of a key is, or belongs.
+    /// Returns the index of `key`, or the index at which to insert it.
     fn search(&self, key: &ObjectKey) -> Result<usize, usize> {
         self.0.binary_search_by(|it| it.key.cmp(key))
     }
 }
 
-// === impl Pairs ===
-
 impl KeyValuePairs {
-    /// The value of a key.
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.0.iter().find(|it| *it.0 == *key).map(|it| &*it.1)
     }
@@ -278,7 +249,8 @@ impl KeyValuePairs {
         self.0.iter().map(|(key, value)| (&**key, &**value))
     }
 
-    /// The value of an annotation of external-dns, unless it is empty.
+    /// Returns the trimmed value of the external-dns annotation `key`, or `None` if it is missing
+    /// or empty.
     pub(crate) fn external(&self, config: &KubernetesConfig, key: &str) -> Option<&str> {
         let find = |prefix: &str| {
             self.0

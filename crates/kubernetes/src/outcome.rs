@@ -1,4 +1,4 @@
-//! What one object comes to: its names, and why some have no record.
+//! The result of evaluating one object: its names, and why some have no record.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -8,61 +8,61 @@ use portolan_proto::Name;
 
 use crate::records::ZoneRecord;
 
-/// What one object comes to.
+/// The names, records and omissions that one Kubernetes object produces.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct ObjectRecords {
-    /// Its names with their addresses or aliases, sorted. One without data waits for them.
+    /// The names with their addresses or aliases, sorted. A name without data is waiting for its
+    /// addresses.
     pub(crate) names: Vec<DesiredRecord>,
-    /// Its records of other types.
+    /// The records of other types, which need a zone.
     pub(crate) records: Vec<ZoneRecord>,
-    /// What is left out.
+    /// The names and values that were skipped, with the reasons.
     pub(crate) omissions: Vec<ObjectOmission>,
-    /// Whether publishers are not to be told.
+    /// Whether the object has opted out of publishing.
     pub(crate) is_withheld: bool,
-    /// The publishers that it is for; none for all.
+    /// The publishers that the object is restricted to. An empty list means all.
     pub(crate) publishers: Vec<Arc<str>>,
-    /// The other kinds that it depends on, as bits.
+    /// The bit set of the other kinds that the result depends on.
     pub(crate) needs: u16,
 }
 
-/// Something of an object that is left out.
+/// An explanation of why some names or values of a Kubernetes object are skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectOmission {
-    /// Why, in a word.
+    /// The category of the cause.
     pub reason: OmissionReason,
-    /// Why, as a clause about the object.
+    /// The cause, as a clause about the object.
     pub why: Cow<'static, str>,
-    /// What can be done about it.
+    /// A sentence that suggests a fix.
     pub remedy: &'static str,
-    /// The names that it is about.
+    /// The affected names.
     pub(crate) names: Vec<Name>,
 }
 
-/// Why something is left out.
+/// The reason why a name or value of a Kubernetes object is skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OmissionReason {
-    /// There is nothing to point to.
+    /// The object has no address or target.
     NoAddress,
     /// A parent has not accepted the route.
     NotAccepted,
-    /// No listener takes the route, or its name.
+    /// No listener matches the route or its host name.
     NoListener,
-    /// A name cannot be used.
+    /// A name is invalid.
     BadName,
-    /// A target, a type or a TTL cannot be used.
+    /// A target, a record type or a TTL is invalid.
     BadTarget,
-    /// Another object answers for the name.
+    /// Another object takes precedence for the name.
     Hidden,
-    /// A filter of the directive, a label or an annotation leaves it out.
+    /// A filter of the directive, a label or an annotation excludes the name.
     NotSelected,
-    /// It is published, and not answered.
+    /// The name is published but not served, because of `publish_only`.
     OnlyPublished,
 }
 
-// === impl Outcome ===
-
 impl ObjectRecords {
-    /// Forgets why names are left out that it has after all. Mistakes stay.
+    /// Removes from the omissions the names that the object provides after all. Omissions for
+    /// invalid values are kept.
     pub(crate) fn drop_needless_omissions(&mut self) {
         self.omissions.retain_mut(|omission| {
             omission.reason.is_error() || {
@@ -75,10 +75,8 @@ impl ObjectRecords {
     }
 }
 
-// === impl Omission ===
-
 impl ObjectOmission {
-    /// One that is about no name yet.
+    /// Creates an omission without any affected names.
     pub(crate) fn new(
         reason: OmissionReason,
         why: impl Into<Cow<'static, str>>,
@@ -93,10 +91,8 @@ impl ObjectOmission {
     }
 }
 
-// === impl Reason ===
-
 impl OmissionReason {
-    /// Those that nobody has asked for, which are counted.
+    /// The reasons that are counted in metrics, which are those that the user did not intend.
     pub(crate) const COUNTED: [Self; 6] = [
         Self::NoAddress,
         Self::NotAccepted,
@@ -106,7 +102,7 @@ impl OmissionReason {
         Self::Hidden,
     ];
 
-    /// Its word in metrics, logs and explanations.
+    /// Returns the reason's identifier in metrics, logs and explanations.
     pub fn label(self) -> &'static str {
         match self {
             Self::NoAddress => "no_address",
@@ -120,7 +116,7 @@ impl OmissionReason {
         }
     }
 
-    /// Whether somebody has to mend the object.
+    /// Returns whether the reason is an invalid value that the user has to correct.
     pub(crate) fn is_error(self) -> bool {
         matches!(self, Self::BadName | Self::BadTarget)
     }

@@ -1,4 +1,4 @@
-//! The names of one object: as `k8s_gateway` of CoreDNS reads them or, with `publish_only`, as
+//! Derives the names of one object, as CoreDNS's `k8s_gateway` does or, with `publish_only`, as
 //! external-dns does.
 
 mod dns_endpoint;
@@ -21,37 +21,35 @@ use crate::config::KubernetesConfig;
 use crate::object::{KeyValuePairs, KubeObject, ObjectSet, ObjectSpec};
 use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
 
-/// An object that is being read.
+/// The state for deriving the names and records of one Kubernetes object.
 struct ObjectReader<'a> {
-    /// The object.
     object: &'a KubeObject,
-    /// All that it may refer to.
+    /// All objects that this one may refer to.
     objects: &'a ObjectSet,
-    /// The directive.
     config: &'a KubernetesConfig,
-    /// The public address.
+    /// The public addresses of this host.
     public: PublicAddresses,
-    /// TTL and options of the names that are added next.
+    /// The TTL and options for the names that are added next.
     template: DesiredRecord,
-    /// The name of the endpoint that is being read, which mistakes are about.
+    /// The name of the DNSEndpoint record being read, to which errors are attributed.
     endpoint: Option<Name>,
-    /// What it has come to so far.
+    /// The result so far.
     outcome: ObjectRecords,
 }
 
-/// Most names of one object.
+/// The maximum number of names per object.
 pub(crate) const MAX_NAMES: usize = 1_000;
 
-/// Most omissions of one reason that are noted of an object.
+/// The maximum number of omissions per object and reason.
 const MAX_OMISSIONS: usize = 8;
 
-/// Most publishers that an annotation names.
+/// The maximum number of publishers in an annotation.
 const MAX_PUBLISHERS: usize = 16;
 
-/// Most characters that are quoted of a text that cannot be used.
+/// The maximum number of characters of an invalid value that a message quotes.
 const MAX_QUOTED: usize = 80;
 
-/// Reads one of the `objects`.
+/// Derives the names, records and omissions of `object`, resolving its references in `objects`.
 pub(crate) fn read(
     object: &KubeObject,
     objects: &ObjectSet,
@@ -92,10 +90,8 @@ pub(crate) fn read(
     reader.finish()
 }
 
-// === impl Reading ===
-
 impl ObjectReader<'_> {
-    /// Reads the annotations that are about all names of the object.
+    /// Reads the annotations that apply to all names of the object.
     fn options(&mut self) {
         let annotations = &self.object.annotations;
         match annotations.get("portolan.publish").map(str::trim) {
@@ -126,7 +122,8 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Whether annotations or properties say that Cloudflare is to proxy.
+    /// Returns the `cloudflare-proxied` setting from annotations or properties, if it is present
+    /// and valid.
     fn proxied(&mut self, pairs: &KeyValuePairs) -> Option<bool> {
         let text = pairs.external(self.config, "cloudflare-proxied")?;
         let proxied = text.to_ascii_lowercase().parse().ok();
@@ -136,7 +133,7 @@ impl ObjectReader<'_> {
         proxied
     }
 
-    /// Gives the next names a TTL, unless it is 0.
+    /// Sets the TTL for the names that are added next, unless it is 0.
     fn set_ttl(&mut self, seconds: u64) {
         // RFC 2181 §8: a TTL has 31 bits.
         match i32::try_from(seconds) {
@@ -150,7 +147,7 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Adds the names that its kind has.
+    /// Adds the object's names according to the rules for its kind.
     fn by_kind(&mut self) {
         let object = self.object;
         let (names, status) = match &object.spec {
@@ -171,7 +168,7 @@ impl ObjectReader<'_> {
         self.add_with_targets(&names, &[object], status);
     }
 
-    /// Adds names with their targets, as far as they are within the zones.
+    /// Adds those of `names` that are within the zones, with their targets.
     fn add(&mut self, names: &[Name], targets: &ResolvedTargets) {
         if targets.data.is_empty() && !targets.are_awaited {
             return self.omit(names, targets::no_address(self.object));
@@ -201,7 +198,7 @@ impl ObjectReader<'_> {
                     .clone_from(&self.template.provider_specific);
             }
             for value in &targets.data {
-                // Both families may fill an RRset.
+                // Each address family may have a full RRset.
                 if let Err(position) = desired.data.binary_search(value)
                     && desired.data.len() < 2 * MAX_VALUES
                 {
@@ -214,7 +211,7 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Notes why names are left out, if any is within the zones.
+    /// Records an omission for those of `names` that are within the zones, if any.
     fn omit(&mut self, names: &[Name], mut omission: ObjectOmission) {
         omission.names = names
             .iter()
@@ -227,7 +224,7 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Notes a text that cannot be used.
+    /// Records an omission for the invalid value `text`.
     fn reject_value(&mut self, reason: OmissionReason, text: &str, message: &str) {
         let text: String = text.chars().take(MAX_QUOTED).collect();
         self.add_omission(ObjectOmission::new(
@@ -237,7 +234,7 @@ impl ObjectReader<'_> {
         ));
     }
 
-    /// Notes that there are more names than an object may have.
+    /// Records that the object exceeds the limit on names.
     fn too_many(&mut self) {
         let why = format!("names beyond the first {MAX_NAMES} are ignored");
         self.add_omission(ObjectOmission::new(
@@ -247,7 +244,7 @@ impl ObjectReader<'_> {
         ));
     }
 
-    /// Notes an omission. Those that differ in their names alone are one.
+    /// Records an omission, merging it with an earlier one that differs only in its names.
     fn add_omission(&mut self, mut omission: ObjectOmission) {
         if omission.names.is_empty() {
             omission.names.extend(self.endpoint.clone());
@@ -267,7 +264,7 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Leaves out all that was found, and keeps the names for whoever asks why.
+    /// Discards all results, and keeps their names in an omission that explains why.
     fn deselect(&mut self, why: &'static str) {
         let found = std::mem::take(&mut self.outcome);
         let mut names: Vec<Name> = found.names.into_iter().map(|it| it.name).collect();
@@ -282,17 +279,18 @@ impl ObjectReader<'_> {
         );
     }
 
-    /// What the object has come to.
+    /// Normalizes and returns the result.
     fn finish(self) -> ObjectRecords {
         let mut outcome = self.outcome;
         outcome.publishers = self.template.publishers;
         for desired in &mut outcome.names {
-            // RFC 2181 §10.1: an alias stands alone. Addresses are sorted before it.
+            // RFC 2181 §10.1: a CNAME cannot coexist with other data. Addresses sort before it and
+            // win.
             let addresses = desired.data.iter().filter(|it| it.rtype() != Rtype::CNAME);
             desired.data.truncate(addresses.count().max(1));
             desired.data.shrink_to_fit();
         }
-        // One parent of a route may take a name that another does not.
+        // One parent of a route may accept a name that another rejects.
         outcome.drop_needless_omissions();
         outcome.names.shrink_to_fit();
         outcome.omissions.shrink_to_fit();

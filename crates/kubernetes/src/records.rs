@@ -1,29 +1,26 @@
-//! Records that only a zone can hold: TXT, MX, SRV and NS.
+//! Records that need a zone and cannot be stored in the record table: TXT, MX, SRV and NS.
 
 use std::collections::BTreeMap;
 
 use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 
-/// RRsets by owner.
+/// The TXT, MX, SRV and NS RRsets of a Kubernetes source, by owner name.
 pub type ZoneRecords = BTreeMap<Name, Vec<Rrset>>;
 
-/// One such record.
+/// One TXT, MX, SRV or NS record from a DNSEndpoint.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ZoneRecord {
-    /// Its owner.
     pub(crate) owner: Name,
-    /// Its type.
     pub(crate) rtype: Rtype,
-    /// Its value in wire form.
+    /// The RDATA in wire format.
     pub(crate) rdata: Vec<u8>,
-    /// Its TTL.
     pub(crate) ttl: u32,
 }
 
-/// Most octets of the text of a TXT record.
+/// The maximum length of the text of a TXT record, in bytes.
 const MAX_TEXT: usize = 16_384;
 
-/// The wire form of a target of one of the four types.
+/// Converts a TXT, MX, SRV or NS value to wire format. Returns `None` if it is invalid.
 pub(crate) fn rdata(rtype: Rtype, text: &str) -> Option<Vec<u8>> {
     let numbers = match rtype {
         Rtype::TXT => return strings(text),
@@ -36,14 +33,15 @@ pub(crate) fn rdata(rtype: Rtype, text: &str) -> Option<Vec<u8>> {
         rdata.extend(words.next()?.parse::<u16>().ok()?.to_be_bytes());
     }
     match words.next()? {
-        // RFC 7505, RFC 2782: there is no such service.
+        // RFC 7505, RFC 2782: the target "." means that the service is not available.
         "." if numbers > 0 => rdata.push(0),
         name => rdata.extend_from_slice(portolan_target::alias(name)?.as_wire()),
     }
     words.next().is_none().then_some(rdata)
 }
 
-/// The RRsets of records: each value once, with the lowest TTL, as far as they fit a message.
+/// Groups records into RRsets without duplicates, each with its lowest TTL. Records that do not fit
+/// in a message are dropped.
 pub(crate) fn merge(mut records: Vec<&ZoneRecord>) -> ZoneRecords {
     records.sort_unstable();
     let mut merged = ZoneRecords::new();
@@ -64,7 +62,8 @@ pub(crate) fn merge(mut records: Vec<&ZoneRecord>) -> ZoneRecords {
     merged
 }
 
-/// A text, or texts in quotes, as strings of 255 octets at most (RFC 1035 §3.3).
+/// Encodes a plain text, or a series of quoted texts, as character strings of at most 255 octets
+/// (RFC 1035 §3.3).
 fn strings(text: &str) -> Option<Vec<u8>> {
     let parts = match text.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
         Some(quoted) => quoted.split("\" \"").collect(),

@@ -1,60 +1,58 @@
-//! What can go wrong with a list or a watch, and when to try again.
+//! The errors of list and watch requests, and the delays before retrying them.
 
 use std::io;
 use std::time::Duration;
 
 use portolan_transport::{Backoff, HttpError};
 
-/// Why a list or a watch has failed.
+/// The reason why a list or watch request to the Kubernetes API failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ApiRequestError {
-    /// The server has said so, and perhaps how many seconds to wait.
+    /// The server returned this HTTP status. The second value is its `Retry-After` in seconds,
+    /// or 0.
     #[error("the API server answers with status {0}")]
     Status(u16, u64),
-    /// No version of the kind is served.
+    /// The server supports no version of the kind.
     #[error("the kind is not installed")]
     NotInstalled,
-    /// The connection has failed.
+    /// The connection failed.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// Nothing has come for too long.
+    /// The server did not respond in time.
     #[error("the API server does not respond")]
     Timeout,
-    /// What has come is not what the API sends.
+    /// The response does not follow the Kubernetes API.
     #[error("{0}")]
     Protocol(&'static str),
-    /// The files for a request cannot be used.
+    /// The credential files are unreadable or invalid.
     #[error("{0}")]
     Credentials(String),
 }
 
-/// The delays between the attempts of one watcher.
+/// The retry policy of one watcher: exponential backoff, with special delays for some errors.
 pub(crate) struct WatchRetryPolicy {
-    /// The delays after errors.
     backoff: Backoff,
-    /// How often a kind was forbidden that was never allowed.
+    /// The number of 403 responses for a kind that has never been allowed.
     refusals: u8,
 }
 
-/// So many refusals at the start count as passing errors.
+/// The number of initial 403 responses that are treated as transient errors.
 const MAX_TRANSIENT_REFUSALS: u8 = 5;
 
-/// A watch that ends sooner has failed.
+/// The minimum duration of a watch. One that ends sooner is treated as a failure.
 pub(crate) const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
 
-/// After watching for so long, delays begin anew.
+/// The duration of a successful watch after which the backoff is reset.
 const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
 
-/// The longest delay after an error, and that for a kind which is not installed.
+/// The maximum backoff, which is also the delay for a kind that is not installed.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// The delay for a kind that is forbidden, and the longest that a server may ask for.
+/// The delay for a forbidden kind, which is also the limit for `Retry-After`.
 const FORBIDDEN_DELAY: Duration = Duration::from_mins(1);
 
-// === impl Failure ===
-
 impl ApiRequestError {
-    /// Its label in metrics.
+    /// Returns the value of the `code` label in metrics.
     pub(crate) fn code(&self) -> String {
         let word = match self {
             Self::Status(code, _) => return code.to_string(),
@@ -73,7 +71,7 @@ impl ApiRequestError {
         word.to_owned()
     }
 
-    /// What may help.
+    /// Returns a hint on how to fix the error.
     pub(crate) fn hint(&self) -> &'static str {
         match self {
             Self::Status(401, _) => {
@@ -98,10 +96,7 @@ impl ApiRequestError {
     }
 }
 
-// === impl Retry ===
-
 impl WatchRetryPolicy {
-    /// Begins with the shortest delay.
     pub(crate) fn new() -> Self {
         Self {
             backoff: Backoff::new(Duration::from_secs(1), MAX_BACKOFF),
@@ -109,8 +104,8 @@ impl WatchRetryPolicy {
         }
     }
 
-    /// How long to wait before the next list. `watched` is the time since the list of this attempt,
-    /// if there was one; `chance` is uniform in `0.0..1.0`.
+    /// Returns the delay before the next list. `watched` is the time since this attempt's list
+    /// succeeded, if it did; `chance` is uniform in `0.0..1.0`.
     pub(crate) fn delay(
         &mut self,
         failure: &ApiRequestError,
@@ -123,7 +118,7 @@ impl WatchRetryPolicy {
         }
         let requested = match failure {
             ApiRequestError::NotInstalled => return MAX_BACKOFF,
-            // An API server that starts forbids everything until it has read the roles.
+            // An API server that is starting forbids everything until it has loaded the roles.
             ApiRequestError::Status(403, _) if !was_allowed => {
                 if self.refusals == MAX_TRANSIENT_REFUSALS {
                     return FORBIDDEN_DELAY;
@@ -141,7 +136,7 @@ impl WatchRetryPolicy {
         };
         let mut delay = self.backoff.next(chance);
         if watched.is_some_and(|time| time < MIN_WATCH_DURATION) {
-            // A delay for each of the two requests.
+            // The attempt made two requests, so it gets two delays.
             delay += self.backoff.next(chance);
         }
         delay.min(MAX_BACKOFF).max(requested)

@@ -1,4 +1,5 @@
-//! The task of one directive: from what its watchers know to the table and the publishers.
+//! The task of one directive, which converts the objects of its watchers to table rows and desired
+//! records.
 
 mod report;
 
@@ -23,60 +24,58 @@ use crate::kind::ResourceKind;
 use crate::object::ObjectSet;
 use crate::watcher::WatcherState;
 
-/// Where the names of a source go.
+/// The destinations of the records of a Kubernetes source.
 pub struct KubernetesSink {
-    /// Its layer.
+    /// The source's layer of the record table.
     pub layer: LayerId,
-    /// The builder of the table.
+    /// The channel to the builder of the record table.
     pub table: mpsc::Sender<ChangeBatch>,
-    /// What publishers are told, if there are any.
+    /// The desired state for publishers, or `None` if there are none.
     pub desired: Option<DesiredState>,
 }
 
-/// The task.
+/// The task that keeps the records of one `k8s_gateway` directive in sync with the cluster.
 struct KubernetesTask {
-    /// What others see of it.
     handle: Arc<KubernetesHandle>,
-    /// Its cluster.
     client: Arc<KubernetesClient>,
-    /// Where its names go.
     sink: KubernetesSink,
-    /// The kinds that it watches, as bits.
+    /// The bit set of the watched kinds.
     needs: u16,
-    /// Their watches, by kind and namespace.
+    /// The watches, sorted by kind and namespace.
     watches: Vec<Arc<WatchHandle>>,
-    /// What it adds to the gauges.
+    /// This source's current contribution to the gauges.
     stats: [KindStats; ResourceKind::COUNT],
-    /// Whether the log says that its names are known.
+    /// Whether the end of the initial sync has been logged.
     has_settled: bool,
-    /// Holds its problems.
     reporter: ProblemReporter,
 }
 
-/// How far the first lists have come.
+/// The progress of the initial listing of all watched kinds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SyncProgress {
-    /// A kind has not answered, or all are forbidden.
+    /// Some kind has not answered yet, or all kinds are forbidden.
     Waiting,
-    /// All have, and one is forbidden.
+    /// Every kind has answered, but listing at least one of them is forbidden.
     Settled,
-    /// All were listed or are absent.
+    /// Every kind has been listed or is not installed.
     Complete,
 }
 
-/// Changes within this time are taken together.
+/// The minimum time between updates. Changes within it are processed together.
 const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// For so long queries wait for the first lists, and no kind is served without the others.
+/// The time for which queries wait for the first lists, and for which no kind is served without the
+/// others.
 const QUERY_HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// For so long unknown names of the root zone fail without the first lists.
+/// The time for which unknown names in the root zone fail while the first lists are pending.
 const ROOT_HOLD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The same for other zones, and for readiness.
+/// The time for which unknown names in other zones fail, and readiness is delayed, while the first
+/// lists are pending.
 const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Starts a source, which runs until `stop`.
+/// Starts the task of a Kubernetes source, which runs until `stop` is cancelled.
 pub fn follow(
     mut config: KubernetesConfig,
     client: Arc<KubernetesClient>,
@@ -84,7 +83,7 @@ pub fn follow(
     sink: KubernetesSink,
     stop: CancellationToken,
 ) -> Arc<KubernetesHandle> {
-    // The objects of one watch after another are then in the order of their keys.
+    // With sorted namespaces, concatenating the objects of the watches keeps them sorted by key.
     for namespaces in [&mut config.namespaces, &mut config.gateway_namespaces] {
         namespaces.sort_unstable();
         namespaces.dedup();
@@ -113,10 +112,8 @@ pub fn follow(
     handle
 }
 
-// === impl Task ===
-
 impl KubernetesTask {
-    /// Follows the watchers and the public address, for ever.
+    /// Processes changes of the watchers and of the public address. Never returns.
     async fn run(&mut self, mut public: watch::Receiver<PublicAddresses>) {
         let (began, mut changed) = (Instant::now(), self.client.shared.changed.subscribe());
         loop {
@@ -148,7 +145,8 @@ impl KubernetesTask {
         }
     }
 
-    /// Hands the objects to the inventory; again if these need other kinds.
+    /// Passes the current objects to the inventory, and repeats that if they require other kinds to
+    /// be watched.
     fn update(&mut self, public: PublicAddresses, now: Instant) -> SyncProgress {
         loop {
             let (mut objects, mut progress, mut errors) =
@@ -159,7 +157,8 @@ impl KubernetesTask {
                 let listing = watch.listing.borrow();
                 objects.0.extend_from_slice(&listing.objects.0);
                 progress = progress.min(match listing.state {
-                    // Routes are judged by their status alone if Namespaces are forbidden.
+                    // If listing Namespaces is forbidden, routes are evaluated by their status
+                    // alone.
                     _ if listing.is_known
                         || watch.kind == ResourceKind::Namespace
                             && listing.state == WatcherState::Forbidden =>
@@ -199,7 +198,8 @@ impl KubernetesTask {
         }
     }
 
-    /// Watches the kinds that are needed now, and says whether those are others.
+    /// Starts and stops watches to match the kinds that are needed, and returns whether these have
+    /// changed.
     fn watch(&mut self) -> bool {
         let needs = self.handle.inventory().needs();
         if std::mem::replace(&mut self.needs, needs) == needs {
@@ -218,7 +218,8 @@ impl KubernetesTask {
         true
     }
 
-    /// Whether somebody counts on a kind: it is not merely one of the usual ones.
+    /// Returns whether the configuration depends on a kind, as opposed to it merely being a
+    /// default.
     fn requires(&self, kind: ResourceKind) -> bool {
         let config = self.handle.config();
         if kind == ResourceKind::Namespace {
@@ -229,7 +230,7 @@ impl KubernetesTask {
             || kind != ResourceKind::Gateway && !config.kinds().contains(&kind)
     }
 
-    /// Sends what has changed, and waits until queries see it.
+    /// Sends the changed records, and waits until they are visible to queries.
     async fn send(&mut self) {
         let (handle, sink, mut changes) = (&self.handle, &self.sink, Vec::new());
         let (config, mut changed_desired) = (handle.config(), Vec::new());
@@ -253,7 +254,8 @@ impl KubernetesTask {
             .as_ref()
             .filter(|_| !changed_desired.is_empty())
         {
-            // All at once: a name that moves to another object is never missing.
+            // Replace all records at once, so that a name that moves to another object is never
+            // missing.
             let mut wanted = all.subscribe().borrow().clone();
             for (source, desired) in changed_desired {
                 match desired.is_empty() {
@@ -278,7 +280,7 @@ impl KubernetesTask {
         self.update_gauges(&stats);
     }
 
-    /// Tells those who wait how far the source has come at some age.
+    /// Updates the readiness signals from `progress` and the time `age` since the start.
     fn announce(&mut self, progress: SyncProgress, age: Duration) {
         let (handle, is_settled) = (&self.handle, progress > SyncProgress::Waiting);
         let raise =
@@ -307,7 +309,7 @@ impl KubernetesTask {
         }
     }
 
-    /// Replaces what it adds to the gauges.
+    /// Replaces this source's contribution to the gauges.
     fn update_gauges(&mut self, stats: &[KindStats; ResourceKind::COUNT]) {
         let (cluster, kinds) = (self.handle.cluster(), self.handle.config().kinds());
         self.client

@@ -1,4 +1,4 @@
-//! The task that lists one kind and then follows its events.
+//! The task that lists the objects of one kind and then applies their watch events.
 
 mod state;
 
@@ -20,48 +20,42 @@ use crate::retry::{ApiRequestError, MIN_WATCH_DURATION, WatchRetryPolicy};
 
 pub(crate) use self::state::{WatcherContext, WatcherState};
 
-/// What a watcher knows.
+/// The current objects and connection state of one watcher.
 #[derive(Default)]
 pub(crate) struct WatchSnapshot {
-    /// The objects.
     pub(crate) objects: ObjectSet,
-    /// Whether they were listed once, or the kind was found absent.
+    /// Whether the objects have been listed once, or the kind was found not to be installed.
     pub(crate) is_known: bool,
-    /// How the watcher stands.
     pub(crate) state: WatcherState,
 }
 
-/// Follows one kind.
+/// A list-and-watch loop for one kind of Kubernetes object in one namespace or in all.
 pub(crate) struct KindWatcher {
-    /// What the watchers of a client share.
     shared: Arc<WatcherContext>,
-    /// The kind.
     kind: ResourceKind,
-    /// The namespace; empty for all.
+    /// The namespace, or an empty string for all.
     namespace: String,
-    /// Whether somebody counts on the kind.
+    /// Whether the configuration depends on the kind, so that a refusal is logged as a warning.
     is_required: bool,
-    /// What it knows.
     listing: watch::Sender<WatchSnapshot>,
-    /// Whether a watch has ever begun.
+    /// Whether a watch request has ever succeeded.
     was_allowed: bool,
     /// Reports that there are too many objects.
     reporter: ProblemReporter,
 }
 
-/// A kind that is not installed for so long has no objects any more.
+/// The time after which the objects of a kind that has been uninstalled are dropped.
 const UNINSTALLED_GRACE: Duration = Duration::from_mins(1);
 
-/// How many seconds the server is asked to keep a watch open.
+/// The range from which the server-side timeout of each watch is chosen, in seconds.
 const WATCH_SECONDS: Range<u64> = 240..480;
 
-/// A watch that is silent for so much longer is dead.
+/// The time beyond the server-side timeout after which a silent watch is considered dead.
 const WATCH_TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
 
-// === impl Watcher ===
-
 impl KindWatcher {
-    /// Starts one. It ends when nobody has a receiver of its listing.
+    /// Starts a watcher, which runs until all receivers of its snapshot are dropped or the client
+    /// is stopped.
     pub(crate) fn spawn(
         shared: &Arc<WatcherContext>,
         kind: ResourceKind,
@@ -94,7 +88,7 @@ impl KindWatcher {
         receiver
     }
 
-    /// Lists and watches, for ever.
+    /// Lists and watches in a loop, retrying after errors. Never returns.
     async fn run(&mut self) {
         let (mut retry, mut reason, mut absent_since) = (WatchRetryPolicy::new(), "start", None);
         loop {
@@ -125,7 +119,8 @@ impl KindWatcher {
         }
     }
 
-    /// Lists the first version that is served. Gives its path and the resource version.
+    /// Lists the objects with the first API version that the server supports. Returns its path and
+    /// the resource version.
     async fn list(&self, reason: &str) -> Result<(String, String), ApiRequestError> {
         let (kind, known) = (self.kind, self.listing.borrow().objects.clone());
         for version in kind.versions() {
@@ -156,13 +151,14 @@ impl KindWatcher {
         Err(ApiRequestError::NotInstalled)
     }
 
-    /// Follows events until the server ends the stream.
+    /// Applies watch events until the server ends the stream.
     async fn watch(&mut self, path: &str, revision: &mut String) -> Result<(), ApiRequestError> {
         let seconds = rand::random_range(WATCH_SECONDS);
         let mut lines = self.shared.api.watch(path, revision, seconds).await?;
         let proven = Instant::now() + MIN_WATCH_DURATION;
         self.was_allowed = true;
-        // After a failure a watch has to last before it counts, or the log would flap.
+        // After a failure, a watch must last a while before it is reported as connected, or the log
+        // would flap.
         let mut is_on_trial = matches!(self.listing.borrow().state, WatcherState::Unreachable(..));
         loop {
             let line = if is_on_trial {
@@ -186,12 +182,12 @@ impl KindWatcher {
                     None => return Ok(()),
                 },
             }
-            // Lines that are buffered are read without a wait.
+            // Buffered lines are read without waiting, so yield to other tasks.
             tokio::task::consume_budget().await;
         }
     }
 
-    /// Takes one event.
+    /// Applies one watch event, and updates `revision`.
     fn apply(&self, line: &[u8], revision: &mut String) -> Result<(), ApiRequestError> {
         let event =
             json::read(line, self.kind, &self.shared.api.keys, &mut |_| {}).unwrap_or_default();
@@ -232,20 +228,20 @@ impl KindWatcher {
         Ok(())
     }
 
-    /// Takes all objects at once.
+    /// Replaces all objects at once.
     fn replace(&self, objects: ObjectSet) {
         self.listing
             .send_modify(|listing| (listing.objects, listing.is_known) = (objects, true));
         self.shared.changed.send_replace(());
     }
 
-    /// Counts a failure, and tells of one that is new.
+    /// Counts a failure and updates the state. A new state is logged.
     fn record_failure(&self, failure: &ApiRequestError) {
         self.shared
             .increment(&self.shared.families.errors, self.kind, &failure.code());
         let kind = self.kind.name();
         match failure {
-            // The next list tells more.
+            // The next list will show whether anything is wrong.
             ApiRequestError::Status(410, _) => {}
             ApiRequestError::Status(404, _) if !self.kind.is_built_in() => {}
             ApiRequestError::NotInstalled => {
@@ -279,7 +275,7 @@ impl KindWatcher {
         }
     }
 
-    /// Goes into a state, and says whether that is another one.
+    /// Sets the state, and returns whether it has changed.
     fn set_state(&self, state: WatcherState) -> bool {
         if self.listing.borrow().state == state {
             return false;
@@ -291,7 +287,7 @@ impl KindWatcher {
         true
     }
 
-    /// Notes that an object has found no room.
+    /// Reports that the limit on objects has been exceeded.
     fn overflow(&self) {
         self.shared
             .increment(&self.shared.families.errors, self.kind, "too_many");

@@ -1,4 +1,4 @@
-//! From the states of its targets to what a pool answers.
+//! Computes the answer of a pool from the states of its targets.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -8,23 +8,21 @@ use tokio::time::Instant;
 
 use crate::status::{TargetState, TargetStatus};
 
-/// What a pool answers.
+/// The addresses and TTL that a pool currently serves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PoolAnswer {
-    /// The addresses, of both families.
     pub(crate) addresses: Vec<IpAddr>,
-    /// Their TTL in seconds.
+    /// The TTL in seconds.
     pub(crate) ttl: u32,
-    /// Whether `all_down` has decided.
+    /// Whether no target is up, so that the `all_down` policy chose the addresses.
     pub(crate) is_all_down: bool,
-    /// Until when the TTL is short because the addresses have changed.
+    /// The time until which a short TTL is used because the addresses have changed.
     pub(crate) short_until: Option<Instant>,
 }
 
-// === impl Answer ===
-
 impl PoolAnswer {
-    /// The answer that follows this one. `targets` are in the order of their tiers.
+    /// Computes the next answer from the current states of the targets, which must be sorted by
+    /// tier.
     pub(crate) fn next(
         &self,
         pool: &PoolDefinition,
@@ -33,7 +31,7 @@ impl PoolAnswer {
         now: Instant,
     ) -> Self {
         let usable = [TargetState::Up, TargetState::Unknown];
-        // Too few targets that are up are still better than those that are down.
+        // Fewer than `min_up` healthy targets are still better than targets that are down.
         let up =
             first_tier(targets, &usable, pool.min_up).or_else(|| first_tier(targets, &usable, 1));
         // A host name that does not resolve is like a target that is down.
@@ -60,7 +58,7 @@ impl PoolAnswer {
         }
     }
 
-    /// What is answered when no target is up.
+    /// Returns the addresses that the `all_down` policy selects when no target is up.
     fn all_down_addresses(
         &self,
         pool: &PoolDefinition,
@@ -83,7 +81,8 @@ impl PoolAnswer {
     }
 }
 
-/// The targets in some states, of the first tier that has `least` of them in one family.
+/// Returns the addresses of the targets in `states`, from the first tier that has at least
+/// `min_count` of them in one address family.
 fn first_tier(
     targets: &[TargetStatus],
     states: &[TargetState],
@@ -105,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    /// Three targets of IPv4 and one of IPv6, then two of a backup.
+    /// Three IPv4 targets and one IPv6 target in the first tier, and two in a backup tier.
     const ADDRESSES: [&str; 6] = [
         "192.0.2.0",
         "192.0.2.1",
@@ -175,7 +174,8 @@ mod tests {
         assert_eq!(ttls, [30, 5, 30, 5, 5, 30]);
     }
 
-    /// The last digit of each address, and the TTL, after states at some seconds.
+    /// Applies the target states of each step at its time in seconds. Returns the last digit of
+    /// each served address, and the TTL.
     fn after(pool: &PoolDefinition, steps: &[(u64, &str)]) -> (String, u32) {
         let (start, mut answer) = (Instant::now(), PoolAnswer::default());
         for (second, states) in steps {

@@ -10,16 +10,14 @@ use crate::resolved::SharedPool;
 use crate::running::ActivePool;
 use crate::status::PoolStatus;
 
-/// The pools of one server block, at work.
+/// The running pools of one server block.
 pub struct PoolGroup {
     pub(crate) pools: Mutex<Vec<ActivePool>>,
     pub(crate) hosts: watch::Sender<HostLookups>,
 }
 
-// === impl Group ===
-
 impl PoolGroup {
-    /// How the pool of a name is.
+    /// Returns the status of the pool whose first name is `name`.
     pub fn status(&self, name: &str) -> Option<PoolStatus> {
         self.lock()
             .iter()
@@ -27,7 +25,7 @@ impl PoolGroup {
             .map(ActivePool::status)
     }
 
-    /// The pools that depend on the public address.
+    /// Returns the pools that depend on the public address.
     pub fn public(&self) -> Vec<Arc<PoolDefinition>> {
         self.lock()
             .iter()
@@ -44,7 +42,6 @@ impl PoolGroup {
             .collect()
     }
 
-    /// The pools, locked.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Vec<ActivePool>> {
         self.pools.lock().unwrap_or_else(PoisonError::into_inner)
     }

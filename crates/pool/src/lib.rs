@@ -1,4 +1,4 @@
-//! Pools: names that have those of their addresses that answer.
+//! Pools: names that resolve to those of their targets that pass health checks.
 //!
 //! ```text
 //! probes ---------+

@@ -1,5 +1,5 @@
-//! Figures of pools. They are made for each scrape, so that thousands of pools keep no series
-//! in memory, and none outlives its pool.
+//! Prometheus metrics of pools. They are computed on each scrape, so that thousands of pools keep
+//! no series in memory and no series outlives its pool.
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -8,22 +8,19 @@ use prometheus::{IntGaugeVec, Opts, Registry};
 use crate::pools::PoolRegistry;
 use crate::status::TargetState;
 
-/// Collects the figures.
+/// A Prometheus collector that computes the metrics of all pools on each scrape.
 struct PoolCollector {
-    /// The pools.
     pools: PoolRegistry,
-    /// The families, without series.
+    /// The metric families without any series, which provide the descriptors.
     empty: [IntGaugeVec; 2],
 }
 
-// === impl Pools ===
-
 impl PoolRegistry {
-    /// Registers the figures.
+    /// Registers the pool metrics.
     ///
     /// # Errors
     ///
-    /// If they are registered already.
+    /// Fails if they are already registered.
     pub fn register(&self, registry: &Registry) -> prometheus::Result<()> {
         registry.register(Box::new(PoolCollector {
             pools: self.clone(),
@@ -31,8 +28,6 @@ impl PoolRegistry {
         }))
     }
 }
-
-// === impl Figures ===
 
 impl Collector for PoolCollector {
     fn desc(&self) -> Vec<&Desc> {
@@ -61,7 +56,7 @@ impl Collector for PoolCollector {
     }
 }
 
-/// The families, without series.
+/// Creates the metric families, without any series.
 fn families() -> prometheus::Result<[IntGaugeVec; 2]> {
     Ok([
         IntGaugeVec::new(

@@ -1,4 +1,5 @@
-//! All pools of the process, and the task that keeps those of one block up to date.
+//! The registry of all pools in the process, and the task that keeps the pools of one block up to
+//! date.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,16 +19,16 @@ use crate::problems;
 use crate::running::ActivePool;
 use crate::status::{HostStatus, PoolStatus};
 
-/// All pools of the process. Clones are the same.
+/// The state that all pools of the process share: probes, cluster votes and the served groups.
+/// Clones share the same state.
 #[derive(Clone)]
 pub struct PoolRegistry {
-    /// Sends their probes.
     prober: HealthProber,
-    /// The public address.
+    /// The public addresses of this host.
     public: watch::Receiver<PublicAddresses>,
-    /// What other members say.
+    /// The votes of the other cluster members.
     count: watch::Sender<PeerVotes>,
-    /// Those that are served. Changes as well whenever their votes may have.
+    /// The groups that are currently served. Also signalled whenever their votes may have changed.
     served: watch::Sender<Vec<Arc<PoolGroup>>>,
     /// Reports that this member abstains.
     reporter: Arc<ProblemReporter>,
@@ -35,26 +36,24 @@ pub struct PoolRegistry {
     lookups: Arc<Semaphore>,
 }
 
-/// Where the addresses of pools go.
+/// The destinations of the records of a group of pools.
 pub struct PoolSink {
-    /// Their layer of the table.
+    /// The pools' layer of the record table.
     pub layer: LayerId,
-    /// The table.
+    /// The channel to the builder of the record table.
     pub table: mpsc::Sender<ChangeBatch>,
-    /// Takes what other servers are told, if they are.
+    /// The desired state for publishers, or `None` if there are none.
     pub desired: Option<DesiredState>,
-    /// Called once the first rows are visible.
+    /// A callback that runs once the first rows are visible.
     pub loaded: Option<Box<dyn FnOnce() + Send>>,
 }
 
-/// How long the first rows wait for host names. The system's resolver may be this server, which
-/// does not answer before it has those rows.
+/// The time for which the first rows wait for host name lookups. The system's resolver may be this
+/// server, which does not answer before it has those rows.
 const FIRST_LOOKUP_WAIT: Duration = Duration::from_secs(1);
 
-// === impl Pools ===
-
 impl PoolRegistry {
-    /// None yet.
+    /// Creates a registry without any pools.
     pub fn new(prober: HealthProber, public: watch::Receiver<PublicAddresses>) -> Self {
         Self {
             prober,
@@ -66,8 +65,8 @@ impl PoolRegistry {
         }
     }
 
-    /// The pools of a block. Each goes on from what its predecessor answers now, so that
-    /// `all_down last` outlasts a reload.
+    /// Creates the group for a block's pools. Each pool inherits the current answer of its
+    /// predecessor, so that `all_down last` survives a reload.
     pub fn group(&self, pools: &[Arc<PoolDefinition>]) -> Arc<PoolGroup> {
         let mut before: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for group in self.served.borrow().iter() {
@@ -96,7 +95,8 @@ impl PoolRegistry {
         })
     }
 
-    /// Returns what a served group knows of a host name, so that its addresses outlast a reload.
+    /// Returns the latest lookup of a host name from the served groups, so that its addresses
+    /// survive a reload.
     fn last_lookup(&self, name: &Arc<str>) -> HostStatus {
         let served = self.served.borrow();
         let known = served
@@ -108,7 +108,7 @@ impl PoolRegistry {
         })
     }
 
-    /// Keeps the rows of a group up to date, until the table is gone.
+    /// Keeps the rows of a group up to date until the channel to the table is closed.
     pub async fn run(mut self, group: Arc<PoolGroup>, mut sink: PoolSink) {
         let (mut probes, mut votes) = (self.prober.changes(), self.count.subscribe());
         // The problems end with this task, however long the group is still referenced.
@@ -144,12 +144,12 @@ impl PoolRegistry {
         }
     }
 
-    /// These are the groups that are shown and that vote from now on.
+    /// Replaces the groups that are shown in status output and that vote in the cluster.
     pub fn serve(&self, groups: Vec<Arc<PoolGroup>>) {
         self.served.send_replace(groups);
     }
 
-    /// How each pool is.
+    /// Returns the status of every served pool.
     pub fn statuses(&self) -> Vec<PoolStatus> {
         let mut all = Vec::new();
         for group in self.served.borrow().iter() {
@@ -158,7 +158,8 @@ impl PoolRegistry {
         all
     }
 
-    /// Exchanges votes with a member of a cluster, for ever.
+    /// Exchanges votes with the cluster: sends this member's `ballot` and receives the others'
+    /// `count`. Never returns.
     pub async fn vote(
         self,
         ballot: watch::Sender<HealthBallot>,
@@ -181,7 +182,8 @@ impl PoolRegistry {
         }
     }
 
-    /// Takes what other members say.
+    /// Stores the votes of the other members, and reports when this member starts or stops
+    /// abstaining.
     pub fn set_votes(&self, count: PeerVotes) {
         let abstains = count.abstains;
         match (self.count.send_replace(count).abstains, abstains) {
@@ -201,7 +203,7 @@ impl PoolRegistry {
         }
     }
 
-    /// Looks at each pool of a group, and gives the rows that have changed.
+    /// Updates each pool of a group, and returns the changes to the table.
     fn update(
         &self,
         group: &PoolGroup,
@@ -230,7 +232,8 @@ impl PoolRegistry {
     }
 }
 
-/// Of the pools that had its name, in whatever block, the one that is most like `pool`.
+/// Chooses the pool that is most similar to `pool` among the previous pools of the same name, from
+/// any block, and returns its state.
 fn predecessor<'a, T>(
     pool: &PoolDefinition,
     same_name: &'a [(Arc<PoolDefinition>, T)],

@@ -17,10 +17,10 @@ pub(crate) const ABSTAINS: ProblemKind = ProblemKind::warning("pool_abstains");
 
 const PLUGIN: &str = "pool";
 
-/// The most targets that the detail of a problem names.
+/// The maximum number of targets that the detail of a problem names.
 const MAX_NAMED: usize = 3;
 
-/// The cause for a target that passes its checks here.
+/// The cause shown for a target that is down although it passes its checks on this server.
 pub(crate) const OUTVOTED: &str = "other members see it down";
 
 pub(crate) fn all_down(pool: &PoolStatus) -> Problem {

@@ -1,4 +1,4 @@
-//! Replaces the host names of a pool by their addresses, within the limits.
+//! Replaces the host names of a pool with their addresses, within the limits.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(crate) fn resolve(pool: &PoolDefinition, hosts: &[HostStatus]) -> ResolvedPo
         let mut current = hosts.iter().filter(|it| it.error.is_none());
         current.any(|it| it.addresses.contains(address))
     };
-    // Each target keeps one place, so that a large first tier cannot displace the backups.
+    // Each target keeps one slot, so that a large first tier cannot displace the backups.
     let mut spare = usize::from(MAX_POOL_TARGETS).saturating_sub(pool.targets.len());
     let (mut targets, mut truncated) = (Vec::new(), Vec::new());
     for target in &pool.targets {

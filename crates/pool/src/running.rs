@@ -1,4 +1,4 @@
-//! One pool at work: its probes, and what follows from them.
+//! The runtime state of one pool: its probes, and the answer that follows from them.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,41 +19,36 @@ use crate::problems;
 use crate::resolved::{ResolvedPool, SharedPool, resolve};
 use crate::status::{HostStatus, PoolStatus, TargetState, TargetStatus};
 
-/// A pool at work.
+/// The runtime state of one pool: its probed targets and its current answer.
 pub(crate) struct ActivePool {
-    /// What it is told.
+    /// The pool as configured.
     pub(crate) pool: Arc<PoolDefinition>,
     pub(crate) resolved: SharedPool,
     /// The lookups that `resolved` was made from.
     hosts: Vec<HostStatus>,
-    /// Its first name, without the final dot.
+    /// The pool's first name, without the final dot.
     pub(crate) name: Arc<str>,
-    /// What it answers.
     pub(crate) answer: PoolAnswer,
-    /// Its targets whose addresses are known.
+    /// The targets whose addresses are known.
     targets: Vec<ProbedTarget>,
-    /// The public address that these were made with; `None` if they have to be made again.
+    /// The public addresses from which `targets` was built, or `None` if it must be rebuilt.
     public: Option<PublicAddresses>,
-    /// Whether other servers were told an address of IPv4, and one of IPv6.
+    /// Whether an IPv4 address and an IPv6 address, respectively, have been published.
     published_families: [bool; 2],
 }
 
-/// A target and its probes.
+/// One address of a pool, with its probes and its health.
 struct ProbedTarget {
-    /// How it is.
     status: TargetStatus,
-    /// One for each check.
+    /// One probe for each of the pool's checks.
     probes: Vec<Arc<HealthProbe>>,
-    /// What other members know it by, if they vote on it.
+    /// The ID of the target in cluster votes, or `None` if it is not voted on.
     digest: Option<u64>,
-    /// What the probes say together.
+    /// This server's vote: whether all probes pass, or `None` if they have not decided.
     vote: Option<bool>,
 }
 
-// === impl Running ===
-
 impl ActivePool {
-    /// A pool that has not begun.
     pub(crate) fn new(pool: Arc<PoolDefinition>) -> Self {
         let name = pool
             .names
@@ -72,7 +67,7 @@ impl ActivePool {
         }
     }
 
-    /// Takes the latest lookups of host names, and raises or clears their problems.
+    /// Applies the latest lookups of host names, and raises or clears their problems.
     pub(crate) fn resolve(&mut self, hosts: &HostLookups, reporter: &ProblemReporter) {
         let latest = self.pool.hosts().filter_map(|name| hosts.get(name));
         if latest.clone().eq(&self.hosts) {
@@ -107,7 +102,8 @@ impl ActivePool {
         self.hosts.iter().find(|it| *it.name == *name)
     }
 
-    /// Takes what is known now. Says whether its rows may be others.
+    /// Updates the targets and the answer from the probes, votes and public addresses. Returns
+    /// whether the rows may have changed.
     pub(crate) fn update(
         &mut self,
         prober: &HealthProber,
@@ -168,7 +164,7 @@ impl ActivePool {
         }
     }
 
-    /// Its rows for the table.
+    /// Returns the pool's rows for the record table.
     pub(crate) fn rows(&self) -> Vec<RecordRow> {
         let PoolAnswer { addresses, ttl, .. } = &self.answer;
         let mut rows = Vec::new();
@@ -187,8 +183,9 @@ impl ActivePool {
         rows
     }
 
-    /// What other servers are told. A name without addresses stays there as it is, so a
-    /// restart does not publish a backup while the public address or a host name is looked up.
+    /// Returns the pool's desired records for publishers. A name without addresses is left
+    /// unchanged by them, so a restart does not publish a backup while the public address or a host
+    /// name is being looked up.
     pub(crate) fn desired_records(&mut self, public: &PublicAddresses) -> Vec<DesiredRecord> {
         let listed = || self.pool.targets.iter().filter(|it| !it.is_off);
         let is_waiting = listed()
@@ -215,7 +212,8 @@ impl ActivePool {
         for address in addresses {
             self.published_families[usize::from(address.is_ipv6())] = true;
         }
-        // Once a backup has filled the unknown family, what is there is no public address.
+        // Once a backup has been published for the unknown family, the existing record is not a
+        // public address worth keeping.
         let lacks_family = (public.v4.is_none() || public.v6.is_none())
             && self.published_families.contains(&false);
         if lacks_family && listed().any(|it| it.source.address() == Some(AddressTarget::Wan)) {
@@ -226,14 +224,13 @@ impl ActivePool {
         wishes
     }
 
-    /// Its part of this member's ballot.
+    /// Returns the pool's entries in this member's ballot.
     pub(crate) fn votes(&self) -> impl Iterator<Item = (u64, Option<bool>)> {
         self.targets
             .iter()
             .filter_map(|it| Some((it.digest?, it.vote)))
     }
 
-    /// How it is.
     pub(crate) fn status(&self) -> PoolStatus {
         let cause = |target: &ProbedTarget| {
             target
@@ -253,7 +250,7 @@ impl ActivePool {
         }
     }
 
-    /// Has the addresses probed that its targets stand for.
+    /// Resolves the pool's targets to addresses and starts their probes.
     fn probe(&self, prober: &HealthProber, public: &PublicAddresses) -> Vec<ProbedTarget> {
         let pool = self.resolved.load();
         let addresses = |listed: &PoolTarget| public.resolve(listed.source.address().as_slice());
@@ -292,8 +289,8 @@ impl ActivePool {
         targets
     }
 
-    /// What members know a target by: the sum of an FNV-1a hash for each check, so that the
-    /// order of checks does not matter.
+    /// Returns the ID of a target in cluster votes: the sum of an FNV-1a hash for each check, so
+    /// that the order of checks does not matter.
     fn digest(&self, address: IpAddr) -> u64 {
         let hashes = self.pool.checks.iter().map(|check| {
             let text = format!("{} {address} {}", self.name, check.canonical());
@@ -305,10 +302,8 @@ impl ActivePool {
     }
 }
 
-// === impl Probed ===
-
 impl ProbedTarget {
-    /// Looks at the probes and the votes.
+    /// Updates the target's state from its probes and the cluster's votes.
     fn update(&mut self, count: &PeerVotes, agree: Option<u8>) {
         if self.probes.is_empty() {
             return;
@@ -325,7 +320,8 @@ impl ProbedTarget {
             None => PeerVotes::default().tally(0, vote),
         };
         self.status.votes = tally(self.vote);
-        // Until it knows, a member that has just started does not leave it to one that is cut off.
+        // An undecided member votes up, so that just after a start a partitioned member cannot
+        // decide alone.
         self.status.state = match tally(self.vote.or(Some(true))).is_up(agree.unwrap_or(100)) {
             Some(false) => TargetState::Down,
             _ if self.vote.is_none() => TargetState::Unknown,
@@ -333,7 +329,7 @@ impl ProbedTarget {
         };
     }
 
-    /// The first check that fails here, and why.
+    /// Returns the first check that fails on this server, and the cause.
     fn failure(&self) -> Option<(String, String)> {
         self.probes.iter().find_map(|probe| {
             probe
@@ -342,7 +338,8 @@ impl ProbedTarget {
         })
     }
 
-    /// Raises or clears its problem. `before` is its last state, unless it has just been set up.
+    /// Raises or clears the target's problem. `before` is its previous state, or `None` if it has
+    /// just been created.
     fn report(&self, pool: &str, before: Option<TargetState>, reporter: &ProblemReporter) {
         let TargetStatus {
             address,

@@ -1,22 +1,22 @@
-//! How pools and their targets are.
+//! The status of pools and their targets.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_target::VoteTally;
 
-/// How a pool is.
+/// A snapshot of a pool's answer and of the health of its targets.
 #[derive(Clone, Debug)]
 pub struct PoolStatus {
-    /// Its first name, without the final dot.
+    /// The pool's first name, without the final dot.
     pub name: Arc<str>,
-    /// What it answers with.
+    /// The addresses that the pool currently serves.
     pub addresses: Vec<IpAddr>,
-    /// Whether `all_down` decides that.
+    /// Whether no target is up, so that the `all_down` policy chose the addresses.
     pub is_all_down: bool,
-    /// Its targets, each with the check that fails here and the cause.
+    /// Each target, with a description of the check that fails on this server, if any.
     pub targets: Vec<(TargetStatus, Option<String>)>,
-    /// The host names among its targets, except those that are switched off.
+    /// The host names among the targets, except those that are switched off.
     pub hosts: Vec<HostStatus>,
 }
 
@@ -28,41 +28,39 @@ pub struct HostStatus {
     pub name: Arc<str>,
     /// The addresses of the last successful lookup, in ascending order.
     pub addresses: Vec<IpAddr>,
-    /// Whether that lookup had more addresses than are used.
+    /// Whether the last successful lookup returned more addresses than are used.
     pub is_truncated: bool,
-    /// Why the latest lookup failed, if it did.
+    /// The error of the latest lookup, if it failed.
     pub error: Option<String>,
 }
 
-/// How a target is.
+/// The health of one address of a pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TargetStatus {
-    /// Its address.
+    /// The address of the target.
     pub address: IpAddr,
-    /// Its tier, from 0.
+    /// The failover tier, where 0 is the preferred one.
     pub tier: u8,
-    /// Its state, by the votes.
+    /// The state that results from the votes.
     pub state: TargetState,
-    /// The votes that count, that of this server among them.
+    /// The valid votes, including that of this server.
     pub votes: VoteTally,
-    /// Whether the last probes from here contradict those before.
+    /// Whether this server's latest probes contradict the earlier ones.
     pub is_in_doubt: bool,
 }
 
-/// The state of a target.
+/// The health state of a pool's target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetState {
-    /// Probes have not decided yet. It is served.
+    /// The probes have not decided yet. The target is served.
     Unknown,
-    /// It passes its checks, or has none.
+    /// The target passes its checks, or has none.
     Up,
-    /// It fails one.
+    /// The target fails at least one check.
     Down,
-    /// It was taken out by hand.
+    /// The target is switched off in the configuration.
     Off,
 }
-
-// === impl HostStatus ===
 
 impl HostStatus {
     pub(crate) fn is_pending(&self) -> bool {
@@ -70,10 +68,8 @@ impl HostStatus {
     }
 }
 
-// === impl State ===
-
 impl TargetState {
-    /// In a word.
+    /// Returns the state's name in metrics and status output.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Unknown => "unknown",

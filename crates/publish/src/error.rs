@@ -1,4 +1,4 @@
-//! What goes wrong with a server, and what to do about it.
+//! Errors from talking to a DNS server or provider, with hints on how to fix them.
 
 use std::io;
 use std::time::Duration;
@@ -7,96 +7,96 @@ use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_zone::TransferError;
 
-/// Why a server was of no use.
+/// An error that prevents reading or updating the zones at a DNS server or provider.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PublishError {
-    /// It has no address.
+    /// The server's host name cannot be resolved.
     #[error("{host} has no address: {error}")]
     Unresolved {
-        /// Its name.
+        /// The host name.
         host: String,
-        /// What the system says.
+        /// The error from the system resolver.
         error: io::Error,
     },
-    /// It cannot be reached.
+    /// The connection to the server failed.
     #[error("cannot connect to {server}: {error}")]
     Unreachable {
-        /// The server.
+        /// The server's address.
         server: String,
-        /// What the system says.
+        /// The error from the operating system.
         error: io::Error,
     },
-    /// It breaks off.
+    /// The connection was interrupted.
     #[error("the connection to the server was interrupted: {0}")]
     Io(#[from] io::Error),
-    /// It takes too long.
+    /// The server did not respond within the timeout.
     #[error("no answer within {1:?} from {0}")]
     Timeout(String, Duration),
-    /// It does not know the key.
+    /// The server does not know the TSIG key.
     #[error("the server does not know the key {0} with this algorithm")]
     UnknownKey(String),
-    /// It has another secret for the key.
+    /// The server has a different secret for the TSIG key.
     #[error("the server has a different secret for the key {0}")]
     WrongSecret(String),
-    /// The clocks differ.
+    /// The server's clock differs too much from ours; by this many seconds, if known.
     #[error("the clock of the server is {}", describe_skew(*.0))]
     ClockSkew(Option<i64>),
-    /// It refuses what is signed, and does not say why.
+    /// The server rejected a signed request without giving a TSIG error.
     #[error("the server rejected a request signed with the key {0} (unsigned {1} response)")]
     KeyRefused(String, Rcode),
-    /// Its answer is not signed as it should be.
+    /// The response lacks a valid signature.
     #[error("the response is not signed with the configured key, or was modified in transit")]
     Unsigned,
-    /// It does not have the zone.
+    /// The server is not authoritative for the zone.
     #[error("the server is not authoritative for the zone {0} ({1})")]
     NotAuthoritative(Name, Rcode),
-    /// It does not hand the zone over.
+    /// The server refused to transfer the zone.
     #[error("the server refused to transfer the zone {0} ({1})")]
     TransferRefused(Name, Rcode),
-    /// It takes no updates of the zone from us.
+    /// The server refused to update the zone.
     #[error("the server refused to update the zone {0} ({1})")]
     UpdateRefused(Name, Rcode),
-    /// It fails.
+    /// The server responded with another error code.
     #[error("the server answers {0}")]
     Server(Rcode),
-    /// What comes is no transfer of the zone, or not all of it.
+    /// The zone transfer is invalid or incomplete.
     #[error("the zone transfer is invalid: {0}")]
     InvalidTransfer(#[from] TransferError),
-    /// What comes cannot be read.
+    /// The response cannot be parsed.
     #[error("the answer cannot be read: {0}")]
     Malformed(&'static str),
-    /// There is no TLS with it.
+    /// The TLS connection failed.
     #[error("the TLS connection failed: {0}")]
     Tls(String),
-    /// It does not know the token.
+    /// The provider rejected the API token.
     #[error("the provider does not accept the token: it answers {0}")]
     Token(String),
-    /// The token lacks a right.
+    /// The API token lacks a permission.
     #[error("the token lacks permission for this request: the provider answers {0}")]
     Forbidden(String),
-    /// The token does not show a zone.
+    /// The zone is not visible to the API token.
     #[error("the provider has no zone {0} for this token")]
     UnknownZone(String),
-    /// It does not speak the provider's protocol.
+    /// The URL does not point to the provider's API.
     #[error("the URL does not point to the provider's API: it answers {0}")]
     NoApi(String),
-    /// It wants no requests for a while.
+    /// The provider's rate limit was reached, and requests are paused for this long.
     #[error("the provider's rate limit was reached: requests are paused for {0:.0?}")]
     RateLimited(Duration),
-    /// It fails, in the words of HTTP.
+    /// The provider responded with an HTTP error status.
     #[error("the provider answers {0}")]
     Status(String),
-    /// It takes none of many names.
+    /// The provider rejected several names in a row.
     #[error("the provider rejected several names in a row: it answers {0}")]
     RepeatedRejections(String),
-    /// It lists its records, but fails at every write.
+    /// The webhook lists its records, but every write fails.
     #[error("the webhook lists its records, but fails to write any: it answers {0}")]
     Unwritable(String),
-    /// Its list is not all of the zone.
+    /// The provider's record listing is incomplete, or changed while it was read.
     #[error("the list of records is incomplete, or changed while it was read")]
     Incomplete,
-    /// What is ours cannot be found without knowing the names.
+    /// This publisher's records cannot be listed without knowing their names.
     #[error(
         "this publisher's records cannot be listed: the zone cannot be transferred, or has no \
          ownership records"
@@ -104,10 +104,8 @@ pub enum PublishError {
     Unlisted,
 }
 
-// === impl Failure ===
-
 impl PublishError {
-    /// What to do about it; nothing if waiting is all.
+    /// Returns advice on how to fix the error, or an empty string if the only option is to wait.
     pub fn hint(&self) -> &'static str {
         match self {
             Self::Unresolved { .. } => "use an IP address, or a name that this host can resolve",
@@ -173,7 +171,7 @@ impl PublishError {
         }
     }
 
-    /// Whether another secret may help, if it has been replaced meanwhile.
+    /// Returns whether the error concerns the TSIG key, so that a rotated secret may fix it.
     pub(crate) fn is_key_error(&self) -> bool {
         matches!(
             self,
@@ -181,7 +179,7 @@ impl PublishError {
         )
     }
 
-    /// Whether another address of the server may do better.
+    /// Returns whether another address of the server is worth trying.
     pub(crate) fn is_connection_error(&self) -> bool {
         matches!(
             self,
@@ -190,7 +188,7 @@ impl PublishError {
     }
 }
 
-/// How far a clock is off, in seconds.
+/// Describes a clock offset, given in seconds, for an error message.
 fn describe_skew(seconds: Option<i64>) -> String {
     match seconds {
         Some(ahead @ 1..) => format!("{ahead} seconds ahead of this host's"),

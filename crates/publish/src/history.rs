@@ -1,4 +1,5 @@
-//! What happened to names before: what goes wrong again and again is left alone for a while.
+//! The recent history of changes per name, used to suspend changes that keep failing or being
+//! undone.
 
 use std::collections::BTreeMap;
 use std::hash::DefaultHasher;
@@ -16,56 +17,53 @@ use crate::plan::SkipReason;
 use crate::plan::ZonePlan;
 use crate::schedule::CycleTiming;
 
-/// What happened to names within the last hour or so.
+/// The outcomes of recent changes per name, kept for about two hours.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeHistory {
-    /// What was written or refused, by name.
+    /// The latest outcome for each name.
     past: BTreeMap<Name, NameHistory>,
-    /// Since when nobody wants a name any more that is ours.
+    /// The time at which each of our names stopped being desired.
     unwanted: BTreeMap<Name, Instant>,
 }
 
-/// What happened to one name last.
+/// The latest outcome of changing one name, and how often it has repeated.
 #[derive(Debug)]
 struct NameHistory {
-    /// What.
     event: ChangeEvent,
-    /// How often, one after the other.
+    /// The number of consecutive occurrences of `event`.
     count: u32,
-    /// When it did last.
+    /// The time of the latest occurrence.
     at: Instant,
-    /// How long the same change is left out after that.
+    /// The time after `at` during which the same change is skipped.
     wait: Duration,
 }
 
-/// Something that happens to a name.
+/// The outcome of an attempt to change a name.
 #[derive(Debug, PartialEq, Eq)]
 enum ChangeEvent {
-    /// It gets values with this hash: of each name that is all that is kept.
+    /// Values with this hash were written. Only the hash is stored.
     Written(u64),
-    /// It is deleted.
+    /// The name was deleted.
     Deleted,
-    /// The server refuses to do this, with values of this hash.
+    /// The server refused this operation on values with this hash.
     Refused(String, ChangeOp, u64),
-    /// The same with an error that may be temporary.
+    /// This operation on values with this hash failed with an error that may be temporary.
     Error(String, ChangeOp, u64),
 }
 
-/// How long a name is left alone.
+/// The time for which a change that does not help is skipped.
 const COOLDOWN: Duration = Duration::from_hours(1);
 
-/// So often is the same written.
+/// The number of identical writes after which a name counts as unstable.
 const MAX_REPEATED_WRITES: u32 = 3;
 
-/// So often is a name deleted.
+/// The number of deletions in a row after which a name counts as contested.
 const MAX_REPEATED_DELETIONS: u32 = 2;
 
-// === impl History ===
-
 impl ChangeHistory {
-    /// Leaves out changes that did not help before.
+    /// Removes from `plan` the changes that were recently refused or had no lasting effect.
     pub(crate) fn skip_futile_changes(&mut self, plan: &mut ZonePlan, now: Instant) {
-        // Twice the time, so that what is tried once an hour is known to be the same.
+        // Keep entries for twice the cooldown, so that an hourly retry is recognized as a repeat.
         self.past.retain(|_, past| now < past.at + 2 * COOLDOWN);
         plan.skip_changes(|change| {
             let past = self.past.get(&change.name)?;
@@ -74,8 +72,8 @@ impl ChangeHistory {
         });
     }
 
-    /// Leaves out deletions of names that were wanted until a short time ago. Gives the time
-    /// when the next one is due.
+    /// Removes from `plan` the deletions of names that were desired less than `linger` ago. Returns
+    /// when the next such deletion is due.
     pub(crate) fn linger(
         &mut self,
         plan: &mut ZonePlan,
@@ -100,7 +98,7 @@ impl ChangeHistory {
         next
     }
 
-    /// Notes that a change was made.
+    /// Records that a change was applied.
     pub(crate) fn record_applied(&mut self, change: &NameChange, now: Instant) {
         let event = match change.op() {
             ChangeOp::Delete => ChangeEvent::Deleted,
@@ -109,13 +107,14 @@ impl ChangeHistory {
         self.record(&change.name, event, now);
     }
 
-    /// Notes that a change was refused.
+    /// Records that the server refused a change.
     pub(crate) fn record_refused(&mut self, change: &NameChange, answer: String, now: Instant) {
         let event = ChangeEvent::Refused(answer, change.op(), hash_values(change));
         self.record(&change.name, event, now);
     }
 
-    /// Notes that a change met an error that may be temporary, so it is retried with backoff.
+    /// Records that a change failed with an error that may be temporary, so that it is retried with
+    /// backoff.
     pub(crate) fn record_failed(
         &mut self,
         change: &NameChange,
@@ -128,7 +127,7 @@ impl ChangeHistory {
         past.wait = timing.wait(past.count - 1).min(COOLDOWN);
     }
 
-    /// Returns when the next change that met an error is retried, if that is after `since`.
+    /// Returns the time of the earliest retry of a failed change after `since`, if any.
     pub(crate) fn next_retry(&self, since: Instant) -> Option<Instant> {
         let failed = self.past.values();
         let failed = failed.filter(|past| matches!(past.event, ChangeEvent::Error(..)));
@@ -136,12 +135,11 @@ impl ChangeHistory {
         retries.filter(|retry| *retry > since).min()
     }
 
-    /// Forgets what happened to a name: whether its last change was made is not known.
+    /// Forgets the history of a name. Used when the outcome of its last change is unknown.
     pub(crate) fn forget(&mut self, name: &Name) {
         self.past.remove(name);
     }
 
-    /// Notes what happened to a name.
     fn record(&mut self, name: &Name, event: ChangeEvent, now: Instant) -> &mut NameHistory {
         let before = self.past.get(name).filter(|past| past.event == event);
         let count = before.map_or(0, |past| past.count) + 1;
@@ -155,10 +153,8 @@ impl ChangeHistory {
     }
 }
 
-// === impl Past ===
-
 impl NameHistory {
-    /// Why a change is left out, if it is.
+    /// Returns the reason to skip `change`, or `None` if it may be applied.
     fn skip_reason(&self, change: &NameChange) -> Option<SkipReason> {
         let is_deletion = change.op() == ChangeOp::Delete;
         let (state, why) = match &self.event {
@@ -207,7 +203,7 @@ impl NameHistory {
     }
 }
 
-/// A hash of the values that a change writes or deletes.
+/// Hashes the values that a change writes or deletes.
 fn hash_values(change: &NameChange) -> u64 {
     let mut hasher = DefaultHasher::new();
     for value in change.values() {
@@ -224,7 +220,7 @@ mod tests {
     use crate::plan::tests::desired;
     use crate::plan::tests::settings;
 
-    /// What is planned for `app` with `wanted`, where `there` is ours.
+    /// Plans the changes for `app` when `wanted` is desired and we already own `existing`.
     fn planned(wanted: &str, existing: &str) -> ZonePlan {
         let name = "app.example.org".parse().unwrap();
         let mut model = ModelZone::new();
@@ -233,7 +229,7 @@ mod tests {
         plan(&desired(&name, wanted), &model.zone(), &settings())
     }
 
-    /// Has a plan done if the history lets it; else gives the state.
+    /// Applies the plan if the history allows it. Otherwise returns the state of the skipped name.
     fn attempt(
         history: &mut ChangeHistory,
         wanted: &str,
@@ -251,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_write_that_does_not_persist_is_tried_three_times_and_then_hourly() {
-        // The server gives another value than it was told.
+        // The server returns a different value than the one written.
         let (mut history, mut now) = (ChangeHistory::default(), Instant::now());
         for expected in [
             None,
@@ -263,7 +259,7 @@ mod tests {
             assert_eq!(attempt(&mut history, "A 1 2", "A 1", now), expected);
             now += Duration::from_mins(1);
         }
-        // Other values are another matter.
+        // A change to other values is not skipped.
         let mut other = planned("A 1 3", "A 1");
         history.skip_futile_changes(&mut other, now);
         assert_eq!(other.changes.len(), 1);
@@ -275,12 +271,12 @@ mod tests {
 
     #[test]
     fn a_name_that_reappears_is_deleted_only_twice() {
-        // Another host with our owner makes the name each time.
+        // Another host with our owner id recreates the name each time.
         let (mut history, now) = (ChangeHistory::default(), Instant::now());
         for expected in [None, None, Some(NameState::Contested)] {
             assert_eq!(attempt(&mut history, "", "A 1", now), expected);
         }
-        // A container that comes and goes is nobody else.
+        // A container that keeps restarting is not mistaken for another publisher.
         let mut history = ChangeHistory::default();
         for _ in 0..5 {
             assert_eq!(attempt(&mut history, "A 1", "", now), None);
@@ -304,7 +300,7 @@ mod tests {
             Some(NameState::Refused)
         );
         assert_eq!(attempt(&mut history, "A 1", "", now + COOLDOWN), None);
-        // Another value may be welcome, and that the name goes.
+        // Another value, or a deletion, is still attempted.
         for (wanted, existing) in [("A 2", ""), ("", "A 1")] {
             refuse(&mut history, "A 1", "");
             assert_eq!(attempt(&mut history, wanted, existing, now), None);
@@ -351,7 +347,7 @@ mod tests {
         assert_eq!(left(&mut history, "", minute), (0, Some(6 * minute)));
         assert_eq!(left(&mut history, "", 5 * minute), (0, Some(6 * minute)));
         assert_eq!(left(&mut history, "", 6 * minute), (1, None));
-        // It was wanted again in between; and other values come at once.
+        // The name was desired again in between; changes of value are not delayed.
         assert_eq!(left(&mut history, "A 2", 7 * minute), (1, None));
         assert_eq!(left(&mut history, "", 8 * minute), (0, Some(13 * minute)));
     }

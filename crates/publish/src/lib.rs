@@ -1,18 +1,18 @@
-//! Names of this server in the zones of other DNS servers.
+//! Publishes this server's names in the zones of other DNS servers.
 //!
 //! ```text
-//! wishes of sources --+
+//! desired records ----+
 //!                     +--> plan --> changes --> provider --> the other server
 //! its zone -----------+                            |
 //!     ^--------------------------------------------+
 //! ```
 //!
-//! [`plan`](plan::plan) decides and does no I/O: it changes what a [`mark`] says is ours,
-//! and nothing else. [`rfc2136`] reads a zone by transfer and changes it by updates that
-//! prove again what the plan has seen. [`web`] does so over HTTP, at Cloudflare, Gandi and
-//! webhooks. [`Publisher`] is the loop around them.
+//! [`plan`](plan::plan) decides what to change and does no I/O. It only touches records that an
+//! [`ownership`] record marks as ours. [`rfc2136`] reads a zone by transfer and changes it with
+//! updates whose prerequisites recheck what the plan saw. [`web`] reads and changes zones over
+//! HTTP, at Cloudflare, Gandi and webhooks. [`Publisher`] is the loop that drives them.
 //!
-//! The crate does not know where wishes come from, and answers no queries.
+//! The crate does not know where desired records come from, and answers no queries.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! What publishers count.
+//! Prometheus metrics of the publishers.
 
 use prometheus::Histogram;
 use prometheus::HistogramOpts;
@@ -12,7 +12,7 @@ use prometheus::core::Collector;
 
 use crate::plan::ChangeOp;
 
-/// What publishers count.
+/// The Prometheus metric families that all publishers share.
 #[derive(Clone, Debug)]
 pub struct PublishFamilies {
     /// `portolan_publish_cycles_total`
@@ -29,11 +29,11 @@ pub struct PublishFamilies {
     pub(crate) failures: IntGaugeVec,
     /// `portolan_publish_active`
     pub(crate) active: IntGaugeVec,
-    /// The same under the names that external-dns-docker has for it.
+    /// Copies of these metrics under the names that external-dns-docker uses.
     pub(crate) legacy: LegacyMetrics,
 }
 
-/// What external-dns-docker counts: all publishers together.
+/// Metrics under the names that external-dns-docker uses, summed over all publishers.
 #[derive(Clone, Debug)]
 pub(crate) struct LegacyMetrics {
     /// `external_dns_docker_reconciliations_total`
@@ -46,14 +46,12 @@ pub(crate) struct LegacyMetrics {
     pub(crate) changes: IntCounterVec,
 }
 
-// === impl Families ===
-
 impl PublishFamilies {
-    /// Registers the families.
+    /// Registers the metric families with `registry`.
     ///
     /// # Errors
     ///
-    /// If they are registered already.
+    /// Fails if they are already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
             register_collector(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
@@ -122,7 +120,6 @@ impl PublishFamilies {
         })
     }
 
-    /// Counts a cycle.
     pub(crate) fn count_cycle(&self, publisher: &str, is_success: bool, seconds: f64) {
         let result = result_label(is_success);
         self.cycles.with_label_values(&[publisher, result]).inc();
@@ -133,7 +130,6 @@ impl PublishFamilies {
         self.legacy.seconds.observe(seconds);
     }
 
-    /// Counts a change.
     pub(crate) fn count_change(&self, publisher: &str, op: ChangeOp, is_success: bool) {
         let (op, result) = (op.to_string(), result_label(is_success));
         self.changes
@@ -143,12 +139,11 @@ impl PublishFamilies {
     }
 }
 
-/// A result in the words that both programs have.
+/// Returns the value of the `result` label, which is the same as in external-dns-docker.
 fn result_label(is_success: bool) -> &'static str {
     if is_success { "success" } else { "error" }
 }
 
-/// Registers a collector.
 fn register_collector<C: Collector + Clone + 'static>(
     registry: &Registry,
     collector: C,

@@ -1,4 +1,4 @@
-//! A server that takes updates, for tests: a zone in memory, with the rules of RFC 2136.
+//! An in-memory zone for tests that applies dynamic updates by the rules of RFC 2136.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -20,19 +20,16 @@ use crate::rfc2136::update::UpdateOperation;
 /// RRsets by name and type, each with its TTL and data.
 pub(crate) type RrsetMap = BTreeMap<(Name, Rtype), (u32, BTreeSet<Vec<u8>>)>;
 
-/// The zone `example.org`.
+/// An in-memory model of the zone `example.org` on a server that accepts dynamic updates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ModelZone(pub(crate) RrsetMap);
 
-// === impl Model ===
-
 impl ModelZone {
-    /// The apex.
     pub(crate) fn apex() -> Name {
         "example.org".parse().unwrap()
     }
 
-    /// A zone with a SOA and NS.
+    /// Creates a zone with only SOA and NS records.
     pub(crate) fn new() -> Self {
         let mut model = Self::default();
         let soa = [&b"\0\0"[..], &[0; 20]].concat();
@@ -41,24 +38,22 @@ impl ModelZone {
         model
     }
 
-    /// Adds a record.
     pub(crate) fn add(&mut self, name: &Name, rtype: Rtype, ttl: u32, rdata: Vec<u8>) {
         let set = self.0.entry((name.clone(), rtype)).or_default();
         set.0 = ttl;
         set.1.insert(rdata);
     }
 
-    /// Adds a text.
     pub(crate) fn add_text(&mut self, name: &Name, text: &str) {
         self.add(name, Rtype::TXT, 300, ownership::txt_rdata(text));
     }
 
-    /// What a transfer gives.
+    /// Returns the zone as a transfer would deliver it.
     pub(crate) fn zone(&self) -> Zone {
         self.zone_at(&Self::apex())
     }
 
-    /// What a transfer gives, if the records are those of another zone.
+    /// Returns the records as a transfer of the zone `apex` would deliver them.
     pub(crate) fn zone_at(&self, apex: &Name) -> Zone {
         let records = self.0.iter().flat_map(|((owner, rtype), (ttl, data))| {
             data.iter().map(|rdata| ReplyRecord {
@@ -74,7 +69,7 @@ impl ModelZone {
         loaded.unwrap_or_else(|error| panic!("{error}")).zone
     }
 
-    /// Makes all changes of a plan, each as a message of its own.
+    /// Applies all changes of a plan, each as a separate update message.
     pub(crate) fn apply(&mut self, plan: &ZonePlan, owner: &str) {
         for change in &plan.changes {
             let update = DynamicUpdate::from_change(change, owner);
@@ -83,7 +78,7 @@ impl ModelZone {
         }
     }
 
-    /// Does what a message asks for, or nothing of it.
+    /// Applies an update atomically. Returns the error code if a prerequisite fails.
     pub(crate) fn update(&mut self, update: &DynamicUpdate) -> Result<(), Rcode> {
         let has_name = |name: &Name| self.0.keys().any(|(owner, _)| owner == name);
         for prerequisite in &update.prerequisites {
@@ -110,7 +105,7 @@ impl ModelZone {
         Ok(())
     }
 
-    /// Does one thing (RFC 2136 §3.4.2).
+    /// Applies one update operation (RFC 2136 §3.4.2).
     fn edit(&mut self, edit: &UpdateOperation) {
         let is_fixed = |name: &Name, rtype: Rtype| {
             *name == Self::apex() && matches!(rtype, Rtype::SOA | Rtype::NS)
@@ -119,7 +114,8 @@ impl ModelZone {
             UpdateOperation::Add(name, rtype, ttl, rdata) => {
                 let is_alias = *rtype == Rtype::CNAME;
                 let mut others = self.0.keys().filter(|(owner, _)| owner == name);
-                // An alias and anything else: the server says nothing and does nothing.
+                // A CNAME cannot coexist with other types, so the server silently ignores the
+                // addition.
                 if others.any(|(_, other)| is_alias != (*other == Rtype::CNAME)) {
                     return;
                 }

@@ -1,9 +1,10 @@
-//! Marks: TXT records that say whose a record is.
+//! Ownership records: TXT records that name the owner of a published record.
 //!
-//! Ours is at a name of its own for each type, `_portolan-a.app.example.org`, and has the
-//! text that external-dns writes, so that this program could take over. Those of other
-//! programs are found forwards only: which marks could a name have? Read backwards,
-//! `a-team.example.org` may be the mark of A `team.example.org` or of `a-team.example.org`.
+//! Ours have a separate name for each type, such as `_portolan-a.app.example.org`, and use the text
+//! format of external-dns, so that external-dns could take over. The ownership records of other
+//! programs are only looked up from the owned name, because the reverse mapping is ambiguous:
+//! `a-team.example.org` may refer to the A records of `team.example.org`, or to
+//! `a-team.example.org` itself.
 
 mod encrypted;
 #[cfg(any(test, fuzzing))]
@@ -15,50 +16,54 @@ use portolan_proto::Rtype;
 pub use encrypted::OwnershipKey;
 pub use encrypted::OwnershipKeyError;
 
-/// The types that are published.
+/// The record types that can be published.
 pub(crate) const PUBLISHED_TYPES: [Rtype; 4] = [Rtype::A, Rtype::AAAA, Rtype::CNAME, Rtype::PTR];
 
-/// Where we have our marks.
+/// The naming scheme of our ownership records, which maps a name and type to the name of its TXT
+/// record and back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnershipNames {
-    /// The label before the marks of each type, or their suffix.
+    /// The prefix label or the suffix for each record type.
     labels: [(Rtype, String); 4],
-    /// Whether those end the first label of the name.
+    /// Whether `labels` are appended to the name's first label instead of being prepended as a
+    /// label.
     is_suffix: bool,
-    /// Stands for `*` in the names of marks: a wildcard in the middle of a name is none.
+    /// The label that replaces `*`, since a wildcard is only valid as the first label.
     wildcard: String,
 }
 
-/// Where another program has its marks, and whose are taken over.
+/// Another program whose records are taken over, with the owner id that they must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdoptionRule {
-    /// The program.
+    /// The program that wrote the ownership records.
     pub program: ForeignPublisher,
-    /// The owner whose records are taken over.
+    /// The owner id whose records are taken over.
     pub owner: String,
 }
 
-/// A program that marks its records.
+/// Another program that writes ownership records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ForeignPublisher {
-    /// external-dns.
+    /// external-dns, with its naming options.
     ExternalDns(OwnershipAffixes),
     /// external-dns-docker.
     ExternalDnsDocker,
 }
 
-/// How external-dns makes the names of its marks. `%{record_type}` stands for the type.
+/// The options by which external-dns names its ownership records. `%{record_type}` is replaced by
+/// the record type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OwnershipAffixes {
-    /// Before the first label.
+    /// The text inserted before the name's first label.
     pub prefix: String,
-    /// Behind it.
+    /// The text appended to the name's first label.
     pub suffix: String,
-    /// In the place of `*`.
+    /// The label that replaces `*`.
     pub wildcard: String,
 }
 
-/// The types that are published at a name, the alias last. A reverse name has no addresses.
+/// Returns the types that can be published at `name`, with CNAME last. Reverse names get PTR
+/// instead of address records.
 pub(crate) fn publishable_types(name: &Name) -> impl Iterator<Item = Rtype> + use<> {
     let is_below = |zone: &[u8]| name.as_wire().ends_with(zone);
     let types: &[Rtype] = match is_below(b"\x07in-addr\x04arpa\0") || is_below(b"\x03ip6\x04arpa\0")
@@ -69,13 +74,13 @@ pub(crate) fn publishable_types(name: &Name) -> impl Iterator<Item = Rtype> + us
     types.iter().copied()
 }
 
-/// The text of our marks.
+/// Returns the text of our ownership records for the owner id `owner`.
 pub fn text(owner: &str) -> String {
     format!("heritage=external-dns,external-dns/owner={owner}")
 }
 
-/// The owner that a mark names, as external-dns writes it, or as another program does that
-/// has its own `heritage`.
+/// Extracts the owner id from an ownership record in the external-dns format. Returns `None` if the
+/// record has no owner or a different `heritage`.
 pub(crate) fn owner_id(text: &str, heritage: &str) -> Option<String> {
     let text = text.trim_matches('"');
     let mut is_ownership_record = false;
@@ -91,7 +96,7 @@ pub(crate) fn owner_id(text: &str, heritage: &str) -> Option<String> {
     owner.filter(|_| is_ownership_record)
 }
 
-/// The text of a TXT record; none if it is no UTF-8.
+/// Concatenates the strings of a TXT record. Returns `None` if the data is malformed or not UTF-8.
 pub(crate) fn txt_text(rdata: &[u8]) -> Option<String> {
     let mut text = Vec::with_capacity(rdata.len());
     let mut rest = rdata;
@@ -103,7 +108,7 @@ pub(crate) fn txt_text(rdata: &[u8]) -> Option<String> {
     String::from_utf8(text).ok()
 }
 
-/// The data of a TXT record with a text.
+/// Encodes `text` as the data of a TXT record.
 pub(crate) fn txt_rdata(text: &str) -> Vec<u8> {
     let mut rdata = Vec::with_capacity(text.len() + 1);
     for string in text.as_bytes().chunks(255) {
@@ -112,7 +117,7 @@ pub(crate) fn txt_rdata(text: &str) -> Vec<u8> {
     rdata
 }
 
-/// A name without the suffix that stands behind its first label.
+/// Strips `suffix` from the end of the name's first label. Returns `None` if the suffix is missing.
 fn without_suffix(ownership_name: &Name, suffix: &str) -> Option<Name> {
     let (mut labels, mut parts) = (
         ownership_name.labels(),
@@ -128,16 +133,15 @@ fn without_suffix(ownership_name: &Name, suffix: &str) -> Option<Name> {
     Name::from_wire(&wire).ok()
 }
 
-/// Appends a string of 255 octets at most, with its length.
+/// Appends a length-prefixed string of at most 255 octets.
 fn push(string: &[u8], out: &mut Vec<u8>) {
     out.push(u8::try_from(string.len()).unwrap_or_default());
     out.extend_from_slice(string);
 }
 
-// === impl Places ===
-
 impl OwnershipNames {
-    /// Marks below a `label`, in which `%{record_type}` stands for the type.
+    /// Creates a scheme that prepends `label` to the name. `%{record_type}` in the label is
+    /// replaced by the record type.
     pub fn new(label: &str, wildcard: &str) -> Self {
         let label =
             |rtype: Rtype| label.replace(TYPE_PLACEHOLDER, &rtype.to_string().to_ascii_lowercase());
@@ -148,7 +152,7 @@ impl OwnershipNames {
         }
     }
 
-    /// Marks whose first label is that of their name with a `suffix`, which may have dots.
+    /// Creates a scheme that appends `suffix`, which may contain dots, to the name's first label.
     pub fn with_suffix(suffix: &str, wildcard: &str) -> Self {
         Self {
             is_suffix: true,
@@ -156,8 +160,8 @@ impl OwnershipNames {
         }
     }
 
-    /// Where the mark of a name and type is; none if that name would be too long, or that of a
-    /// wildcard's mark.
+    /// Returns the name of the ownership record for `name` and `rtype`. Returns `None` if the
+    /// result would be too long, or would collide with the ownership record of a wildcard.
     pub(crate) fn name_for(&self, name: &Name, rtype: Rtype) -> Option<Name> {
         let (_, label) = self.labels.iter().find(|(known, _)| *known == rtype)?;
         let mut wire = Vec::with_capacity(label.len() + name.as_wire().len() + 4);
@@ -180,7 +184,8 @@ impl OwnershipNames {
         Name::from_wire(&wire).ok()
     }
 
-    /// The name and type that a mark would be of.
+    /// Returns the name and type that an ownership record at `ownership_name` refers to, or `None`
+    /// if it does not match the scheme.
     pub(crate) fn owned_name(&self, ownership_name: &Name) -> Option<(Name, Rtype)> {
         let label = ownership_name.labels().next()?;
         let (name, rtype) = self.labels.iter().find_map(|(rtype, known)| {
@@ -190,7 +195,7 @@ impl OwnershipNames {
             };
             Some((name, rtype))
         })?;
-        // Ours have a word in its place.
+        // Our ownership records replace `*` with a word.
         if name.is_wildcard() {
             return None;
         }
@@ -203,10 +208,8 @@ impl OwnershipNames {
     }
 }
 
-// === impl Program ===
-
 impl ForeignPublisher {
-    /// What it calls itself in its marks.
+    /// Returns the `heritage` value in the program's ownership records.
     pub(crate) fn heritage(&self) -> &'static str {
         match self {
             Self::ExternalDns(_) => "external-dns",
@@ -214,8 +217,8 @@ impl ForeignPublisher {
         }
     }
 
-    /// Where it may have the mark of a name and type, the likelier place first. It may stand
-    /// for all types of the name.
+    /// Returns the names at which the program may keep the ownership record for `name` and `rtype`,
+    /// the most likely first. One such record may cover all types of the name.
     pub(crate) fn ownership_names(&self, name: &Name, rtype: Rtype) -> Vec<Name> {
         let text = name.to_string();
         let text = text.trim_end_matches('.');
@@ -227,24 +230,23 @@ impl ForeignPublisher {
             }
         };
         let of_type = affixes.ownership_name(text, rtype, true);
-        // Before 0.18 it had one of this kind as well, but for AAAA.
+        // external-dns before 0.18 also wrote a record without the type, except for AAAA.
         let of_name = affixes.ownership_name(text, rtype, false);
         let of_name = of_name.filter(|_| rtype != Rtype::AAAA && !affixes.has_type());
         of_type.into_iter().chain(of_name).collect()
     }
 }
 
-// === impl Affixes ===
-
 impl OwnershipAffixes {
-    /// Whether the type stands in an affix.
+    /// Returns whether the prefix or suffix contains the record type placeholder.
     fn has_type(&self) -> bool {
         [&self.prefix, &self.suffix]
             .iter()
             .any(|affix| affix.to_ascii_lowercase().contains(TYPE_PLACEHOLDER))
     }
 
-    /// The name of a mark.
+    /// Builds the name of an external-dns ownership record. Returns `None` if the result is not a
+    /// valid name.
     fn ownership_name(&self, name: &str, rtype: Rtype, with_type: bool) -> Option<Name> {
         let (first, rest) = name.split_once('.').unwrap_or((name, ""));
         let first = match first {
@@ -262,7 +264,6 @@ impl OwnershipAffixes {
     }
 }
 
-/// Where the type stands in an affix.
 const TYPE_PLACEHOLDER: &str = "%{record_type}";
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
-//! What has to change in a zone so that others are told what sources want.
+//! Computes the changes that bring an external zone in line with the desired records.
 //!
-//! [`plan`] is a function of wishes, the content of the zone and the settings: it has no
-//! clock and does no I/O. It changes what is *ours*, an RRset whose mark names our owner,
-//! and what is there no more than in name. Everything else stays, and the plan says why.
+//! [`plan`] is a pure function of the desired records, the zone's content and the settings: it has
+//! no clock and does no I/O. It changes only RRsets that are *ours*, meaning that their ownership
+//! record names our owner id, and RRsets that do not exist yet. Everything else is left alone, and
+//! the plan gives the reason.
 //!
-//! A [`Change`] is all that happens to one name, so that another type is one step.
+//! A [`NameChange`] covers everything that happens to one name, so that a change of record type is
+//! a single step.
 
 mod goal;
 mod name;
@@ -48,15 +50,15 @@ use goal::ZoneGoals;
 use name::NamePlanner;
 use zone_index::ZoneIndex;
 
-/// What is in a zone.
+/// Read access to the records of a zone as a provider listed them.
 pub trait ZoneContent {
-    /// The name that all others are below.
+    /// Returns the name of the zone apex.
     fn apex(&self) -> &Name;
 
-    /// All RRsets with their owners.
+    /// Returns all RRsets with their owner names.
     fn rrsets(&self) -> Box<dyn Iterator<Item = (Name, RrsetRef<'_>)> + '_>;
 
-    /// Whether Cloudflare proxies an RRset.
+    /// Returns whether Cloudflare proxies an RRset.
     fn is_proxied(&self, _name: &Name, _rtype: Rtype) -> bool {
         false
     }
@@ -66,206 +68,207 @@ pub trait ZoneContent {
         None
     }
 
-    /// Whether the provider takes care of a name.
+    /// Returns whether the provider's domain filter accepts `name`.
     fn accepts(&self, _name: &Name) -> bool {
         true
     }
 }
 
-/// What is to change, and what is left alone.
+/// The changes to make in one zone, and the names that are skipped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZonePlan {
-    /// The changes, by name.
+    /// The changes, sorted by name.
     pub changes: Vec<NameChange>,
-    /// The names that are left alone, or a part of them, and why.
+    /// The names that are skipped in whole or in part, with the reason.
     pub skipped: BTreeMap<Name, SkipReason>,
-    /// Those of the kept names whose existing records a takeover would replace.
+    /// The skipped names whose existing records a takeover would replace.
     pub claimable: BTreeSet<Name>,
-    /// How many RRsets of the zone are ours.
+    /// The number of RRsets in the zone that this publisher owns.
     pub owned: usize,
-    /// The names that have them.
+    /// The names at which this publisher owns RRsets.
     pub owned_names: Vec<Name>,
 }
 
-/// Everything that happens to one name.
+/// All changes to the RRsets of one name, applied as a unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameChange {
-    /// The name.
+    /// The name that changes.
     pub name: Name,
-    /// Its RRsets that are ours, or become so; also those that stay as they are, which
-    /// prove that the name is ours.
+    /// The name's RRsets that we own or will own. This includes unchanged ones, which prove that we
+    /// own the name.
     pub parts: Vec<RrsetChange>,
-    /// Marks of other programs that no RRset needs any more.
+    /// Ownership records of other programs that no RRset needs any more.
     pub retired: Vec<OwnershipProof>,
     /// The published types whose existing RRsets the change does not touch.
     pub untouched: Vec<Rtype>,
 }
 
-/// One RRset of a change.
+/// The change to one RRset, as part of a `NameChange`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RrsetChange {
-    /// Its type.
+    /// The record type.
     pub rtype: Rtype,
-    /// Where its mark belongs.
+    /// The name of the RRset's ownership record, if it can have one.
     pub ownership_name: Option<Name>,
-    /// What is there.
+    /// The current RRset, or `None` if it does not exist.
     pub before: Option<RecordSet>,
-    /// The mark that says that it is ours; none if there is none yet.
+    /// The ownership record that entitles us to change the RRset, or `None` if there is none yet.
     pub proof: Option<OwnershipProof>,
-    /// Whether that is our own mark, and not one that is taken over.
+    /// Whether `proof` is our own ownership record, rather than one that is being taken over.
     pub is_owned: bool,
-    /// What is to be there.
+    /// The desired RRset, or `None` to delete it.
     pub after: Option<RecordSet>,
 }
 
-/// The values of a name and type.
+/// The values, TTL and provider options of one published RRset.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RecordSet {
     /// TTL in seconds.
     pub ttl: u32,
-    /// Whether Cloudflare proxies it.
+    /// Whether Cloudflare proxies the RRset.
     pub is_proxied: bool,
-    /// The properties that a source gives it for a webhook.
+    /// The provider-specific properties that a source sets for a webhook.
     pub provider_specific: Option<Arc<ProviderSpecific>>,
     /// The values, in ascending order.
     pub data: Vec<Rdata>,
 }
 
-/// The TXT RRset of a mark, as it is in the zone.
+/// The TXT RRset that contains an ownership record, exactly as it is in the zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnershipProof {
-    /// Its name.
+    /// The name of the TXT RRset.
     pub name: Name,
-    /// The data of its records; several where other texts stand beside the mark.
+    /// The data of all records in the RRset, including unrelated TXT records.
     pub texts: Vec<Box<[u8]>>,
-    /// The one that is the mark.
+    /// The data of the ownership record itself.
     pub record: Box<[u8]>,
 }
 
-/// What happens to a name.
+/// The kind of change made to a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ChangeOp {
-    /// It comes into being.
+    /// The name is created.
     Create,
-    /// It gets other values, or another mark.
+    /// The name gets different values or a different ownership record.
     Update,
-    /// It goes.
+    /// The name is deleted.
     Delete,
 }
 
-/// Why a name is left alone.
+/// The reason why a publisher leaves a name unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SkipReason {
-    /// In a word.
+    /// The category of the reason.
     pub state: NameState,
-    /// In a sentence.
+    /// A human-readable explanation.
     pub why: String,
 }
 
-/// What becomes of a name that is wanted.
+/// The publishing state of a name: published, or the reason why it is not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum NameState {
-    /// Others are told.
+    /// The name is published.
     Published,
-    /// Somebody has made a record by hand.
+    /// The name has a manually created record.
     Manual,
-    /// It belongs to another owner.
+    /// The name belongs to another owner.
     Foreign,
-    /// What is there, or wanted too, cannot stand beside it.
+    /// The desired records cannot coexist with an existing or another desired record.
     Conflict,
-    /// It is in no zone that is worked in.
+    /// The name is outside the zones or the scope that the publisher manages.
     Outside,
-    /// Its addresses are not for others.
+    /// The name has only addresses that are not published, such as private ones.
     Private,
-    /// It has no address yet, or a member that may want it is missing.
+    /// The name has no address yet, or a member that may want it is missing.
     Waiting,
-    /// It would be deleted together with many others.
+    /// The name's deletion is part of a mass deletion that needs confirmation.
     Held,
-    /// The server does not take it.
+    /// The server refuses the change.
     Refused,
-    /// The server changes what it is told.
+    /// The server accepts the change but stores different values.
     Unstable,
-    /// Somebody else creates it again and again as ours.
+    /// Another publisher with the same owner id keeps recreating the name.
     Contested,
 }
 
-/// What a publisher may do, and how.
+/// The settings that determine which changes a publisher plans.
 #[derive(Clone, Debug)]
 pub struct PlanSettings {
-    /// Who we are in the zone.
+    /// The owner id in our ownership records.
     pub owner: String,
-    /// Which changes are made.
+    /// The kinds of changes that are allowed.
     pub policy: SyncPolicy,
-    /// Which names are published.
+    /// The names that may be published.
     pub scope: NameScope,
-    /// Which types are.
+    /// The record types that may be published.
     pub types: Vec<Rtype>,
-    /// Which addresses are.
+    /// The addresses that may be published.
     pub networks: AddressFilter,
-    /// What is published in the place of the others.
+    /// The substitute for addresses that `networks` excludes.
     pub target: Option<SubstituteTarget>,
-    /// TTL of what has none, in seconds.
+    /// The TTL of desired records that specify none, in seconds.
     pub ttl: u32,
-    /// The least TTL.
+    /// The minimum TTL, in seconds.
     pub min_ttl: u32,
-    /// The greatest TTL.
+    /// The maximum TTL, in seconds.
     pub max_ttl: u32,
-    /// The names that are proxied unless a source says otherwise; `None` without a proxy.
+    /// The domains that are proxied unless a source overrides it; `None` if the provider has no
+    /// proxy.
     pub proxied: Option<Vec<DomainFilter>>,
-    /// What says that a record is ours.
+    /// The way in which ownership is recorded.
     pub ownership: OwnershipMode,
-    /// Where marks are.
+    /// The naming scheme of ownership records.
     pub ownership_names: OwnershipNames,
-    /// Whether a zone may be an alias itself.
+    /// Whether the provider allows a CNAME record at the zone apex.
     pub has_apex_alias: bool,
-    /// How much may be deleted at a time.
+    /// The limit on deletions without confirmation.
     pub max_delete: DeletionLimit,
-    /// Whose records are taken over.
+    /// The other programs and owner ids whose records are taken over.
     pub adopt: Vec<AdoptionRule>,
-    /// What marks that are taken over may be encrypted with.
+    /// The key for encrypted ownership records that are taken over.
     pub ownership_key: Option<OwnershipKey>,
     /// Whether the provider accepts provider-specific properties.
     pub has_provider_specific: bool,
-    /// The names whose existing records the user has asked to take over.
+    /// The names whose existing records the user has requested to take over.
     pub take_over: BTreeSet<Name>,
 }
 
-/// What says that a record is ours.
+/// The way in which a publisher records which RRsets it owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnershipMode {
-    /// A TXT record.
+    /// In a separate TXT record.
     Txt,
-    /// Its comment.
+    /// In the provider's comment field of the record.
     Comment,
-    /// Only the memory of this process.
+    /// Only in the memory of this process.
     None,
 }
 
-/// Which changes are made.
+/// The kinds of changes that a publisher may make.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SyncPolicy {
-    /// All.
+    /// Names are created, updated and deleted.
     #[default]
     Sync,
     /// No name is deleted.
     UpsertOnly,
-    /// What is there stays as it is.
+    /// Names are created, but never updated or deleted.
     CreateOnly,
 }
 
-/// How much may be deleted at a time without being asked for.
+/// The limit on how many RRsets one cycle may delete without confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeletionLimit {
-    /// So many percent of what is ours.
+    /// A percentage of the RRsets that we own.
     Share(u8),
-    /// So many RRsets.
+    /// A number of RRsets.
     Count(usize),
 }
 
-/// So many RRsets may always be deleted.
+/// The number of RRsets that may always be deleted without confirmation.
 const ALWAYS_DELETABLE: usize = 5;
 
-/// What has to change in a zone.
+/// Computes the changes that bring `zone` in line with the `desired` records.
 pub fn plan<'w>(
     desired: impl IntoIterator<Item = &'w DesiredRecord>,
     zone: &dyn ZoneContent,
@@ -306,8 +309,6 @@ pub fn plan<'w>(
     plan
 }
 
-// === impl Zone ===
-
 impl ZoneContent for Zone {
     fn apex(&self) -> &Name {
         self.apex()
@@ -318,10 +319,9 @@ impl ZoneContent for Zone {
     }
 }
 
-// === impl Plan ===
-
 impl ZonePlan {
-    /// Lists what was another program's and is not wanted: other hosts may share its owner.
+    /// Reports as skipped the adoptable names that are not desired. They are not deleted, because
+    /// other hosts may share their owner id.
     fn skip_adoptable(&mut self, nodes: &ZoneIndex<'_>, goals: &ZoneGoals<'_>) {
         for name in nodes.names() {
             if goals.contains(name) || self.skipped.contains_key(name) {
@@ -338,7 +338,7 @@ impl ZonePlan {
         }
     }
 
-    /// Leaves out what the policy forbids.
+    /// Removes the changes that the policy forbids.
     fn apply_policy(&mut self, settings: &PlanSettings) {
         self.changes.retain(|change| match settings.policy {
             SyncPolicy::Sync => true,
@@ -351,7 +351,7 @@ impl ZonePlan {
         });
     }
 
-    /// Leaves out a change, and says why.
+    /// Moves each change for which `skip_reason` returns a reason to the skipped names.
     pub(crate) fn skip_changes(
         &mut self,
         mut skip_reason: impl FnMut(&NameChange) -> Option<SkipReason>,
@@ -366,8 +366,8 @@ impl ZonePlan {
         });
     }
 
-    /// Holds deletions back if they are many: somebody has to confirm them. Those of
-    /// `confirmed` names go.
+    /// Holds back all deletions for confirmation if they exceed `max`. Deletions of `confirmed`
+    /// names always proceed.
     pub fn hold_mass_deletion(&mut self, max: DeletionLimit, confirmed: &BTreeSet<Name>) {
         let is_open = |change: &&NameChange| {
             change.op() == ChangeOp::Delete && !confirmed.contains(&change.name)
@@ -395,10 +395,8 @@ impl ZonePlan {
     }
 }
 
-// === impl Change ===
-
 impl NameChange {
-    /// What happens to the name.
+    /// Returns whether the change creates, updates or deletes the name.
     pub fn op(&self) -> ChangeOp {
         let exists = self.parts.iter().any(|part| part.before.is_some());
         let is_wanted = self.parts.iter().any(|part| part.after.is_some());
@@ -409,7 +407,7 @@ impl NameChange {
         }
     }
 
-    /// The values that the name gets, or loses if it gets none.
+    /// Returns the name's new RRsets or, for a deletion, the RRsets that are deleted.
     pub fn values(&self) -> impl Iterator<Item = (Rtype, &RecordSet)> {
         let is_deletion = self.op() == ChangeOp::Delete;
         self.parts.iter().filter_map(move |part| {
@@ -422,19 +420,15 @@ impl NameChange {
     }
 }
 
-// === impl Part ===
-
 impl RrsetChange {
-    /// Whether nothing of it changes.
+    /// Returns whether both the RRset and its ownership record stay as they are.
     pub fn is_unchanged(&self) -> bool {
         self.before == self.after && self.after.is_some() == self.is_owned
     }
 }
 
-// === impl Set ===
-
 impl RecordSet {
-    /// The values as people write them.
+    /// Returns the values in presentation format.
     pub(crate) fn texts(&self) -> Vec<String> {
         let text = |value: &Rdata| match value {
             Rdata::A(address) => address.to_string(),
@@ -444,7 +438,8 @@ impl RecordSet {
         self.data.iter().map(text).collect()
     }
 
-    /// An RRset of a zone; none of a type that is not published.
+    /// Converts an RRset of a zone. Returns `None` for a type that cannot be published or for
+    /// invalid data.
     fn from_rrset(set: RrsetRef<'_>, is_proxied: bool) -> Option<Self> {
         let rtype = set.rtype();
         let data = set.rdata().map(|rdata| {
@@ -467,10 +462,9 @@ impl RecordSet {
     }
 }
 
-// === impl Proof ===
-
 impl OwnershipProof {
-    /// The mark in a TXT RRset, read by `owner`, with the owner that it names.
+    /// Finds the first record in a TXT RRset from which `owner` extracts an owner id, and returns
+    /// that id with the proof.
     fn find(
         name: &Name,
         set: RrsetRef<'_>,
@@ -490,8 +484,6 @@ impl OwnershipProof {
     }
 }
 
-// === impl Op ===
-
 impl fmt::Display for ChangeOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -502,10 +494,8 @@ impl fmt::Display for ChangeOp {
     }
 }
 
-// === impl State ===
-
 impl NameState {
-    /// All of them.
+    /// All states.
     pub const ALL: [Self; 11] = [
         Self::Published,
         Self::Manual,

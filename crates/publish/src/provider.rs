@@ -1,4 +1,4 @@
-//! What publishes names: it lists a zone and changes it.
+//! The interface to the DNS servers and services that names are published to.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,20 +13,21 @@ use crate::plan::PlanSettings;
 use crate::plan::ZoneContent;
 use crate::plan::ZonePlan;
 
-/// What publishes names.
+/// A DNS server or service whose zones a publisher can list and change.
 pub trait Provider: Send + 'static {
-    /// A zone as it lists it.
+    /// The provider's representation of a listed zone.
     type Content: ZoneContent + Send + Sync;
 
-    /// The zones to work in, where the configuration names none.
+    /// Discovers the zones to manage, for when the configuration names none.
     fn zones(&mut self) -> impl Future<Output = Result<Vec<Name>, PublishError>> + Send {
         async { Ok(Vec::new()) }
     }
 
-    /// Whether the last listing of a zone had all that is ours, whatever was asked for.
+    /// Returns whether the last listing of `zone` included all of our records, rather than only the
+    /// requested names.
     fn finds_all(&self, zone: &Name) -> bool;
 
-    /// Gives changes the values that the server would make of them.
+    /// Rewrites the values in `plan` as the server would normalize them.
     fn adjust(
         &mut self,
         _zone: &Name,
@@ -35,16 +36,16 @@ pub trait Provider: Send + 'static {
         async { Ok(()) }
     }
 
-    /// Lists a zone: all of it or an error, never less. One that cannot list zones looks up
-    /// what the `questions` are about, and nothing else is found.
+    /// Lists a zone completely or fails; it never returns a partial listing. A provider that cannot
+    /// list zones looks up only the names in `lookups`.
     fn list(
         &mut self,
         zone: &Name,
         lookups: &NameLookups<'_>,
     ) -> impl Future<Output = Result<Arc<Self::Content>, PublishError>> + Send;
 
-    /// Makes changes, each whole or not at all, and says what became of them. Where the server
-    /// `is_known` to take changes of ours, what it refuses is a matter of names.
+    /// Applies each change atomically and returns the outcomes. If `is_known` is set, the server
+    /// has accepted our changes before, so a refusal is attributed to the individual name.
     fn apply(
         &mut self,
         zone: &Name,
@@ -52,53 +53,54 @@ pub trait Provider: Send + 'static {
         is_known: bool,
     ) -> impl Future<Output = ApplyResult> + Send;
 
-    /// Returns the number of RRsets in a zone whose marks the provider accepted but did not store.
+    /// Returns the number of RRsets in a zone whose ownership records the provider accepted but did
+    /// not store.
     fn dropped_ownership_records(&self, _zone: &Name) -> usize {
         0
     }
 
-    /// Another member may write what is wanted as our owner: those values can be ours too.
+    /// Notes that another member may publish the desired records under our owner id, so that those
+    /// values can count as ours.
     fn expect_others(&mut self, _wanted: &DesiredBySource) {}
 
-    /// Lets go of what a cycle needed.
+    /// Releases the resources that a cycle needed, such as connections.
     fn end_cycle(&mut self);
 }
 
-/// The names that have to be known where a zone cannot be listed.
+/// The names to look up individually when a zone cannot be listed.
 #[derive(Clone, Debug, Default)]
 pub struct NameLookups<'a> {
-    /// The names; some may be there twice.
+    /// The names, possibly with duplicates.
     pub(crate) names: Vec<&'a Name>,
-    /// What says where marks are.
+    /// The settings that determine the names of ownership records.
     pub(crate) settings: Option<&'a PlanSettings>,
 }
 
-/// What became of changes.
+/// The result of applying a list of changes.
 #[derive(Debug, Default)]
 pub struct ApplyResult {
-    /// What became of each, in their order: of all, or of those before the failure.
+    /// The outcome of each change, in order. After a failure, only the earlier changes are
+    /// included.
     pub outcomes: Vec<ChangeOutcome>,
-    /// Why there is no more.
+    /// The error that stopped the remaining changes, if any.
     pub failure: Option<PublishError>,
 }
 
-/// What became of a change.
+/// The outcome of applying one change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeOutcome {
-    /// It is made.
+    /// The change was applied.
     Done,
-    /// The zone is other than it was listed: nothing was changed.
+    /// The zone has changed since it was listed, so the change was not applied.
     Outdated,
-    /// The server does not want it, and answers this.
+    /// The server refused the change with this response.
     Refused(String),
-    /// The server answers this error, which may be a refusal or a temporary fault.
+    /// The server responded with this error, which may be a refusal or a temporary failure.
     Error(String),
 }
 
-// === impl Questions ===
-
 impl NameLookups<'_> {
-    /// Each name, and where its marks may be.
+    /// Returns each distinct name with the possible names of its ownership records.
     pub(crate) fn all(&self) -> Vec<(&Name, BTreeSet<Name>)> {
         let Some(settings) = self.settings else {
             return Vec::new();

@@ -1,4 +1,4 @@
-//! The loop that keeps zones as sources want them.
+//! The reconciliation loop that keeps external zones in sync with the desired records.
 
 mod diff;
 mod leader;
@@ -45,97 +45,89 @@ use leader::Candidacy;
 use public::PublicAddressTracker;
 use takeover::TakeoverQueue;
 
-/// What a publisher does.
+/// The configuration of one publisher.
 #[derive(Clone, Debug)]
 pub struct PublisherConfig {
-    /// What it is called.
+    /// The publisher's name, as used in logs, metrics and labels.
     pub name: Arc<str>,
-    /// The zones that it works in; none for those that the provider names.
+    /// The zones to manage. If empty, the provider is queried for its zones.
     pub zones: Vec<Name>,
-    /// What it may do there, and how.
+    /// The settings that determine which changes are planned.
     pub settings: PlanSettings,
-    /// How often.
+    /// The intervals between cycles and retries.
     pub timing: CycleTiming,
-    /// How long a name stays that nobody wants any more.
+    /// The delay before a name that is no longer desired is deleted.
     pub linger: Duration,
-    /// Whether it only says what it would do.
+    /// Whether changes are only logged instead of applied.
     pub is_dry_run: bool,
 }
 
-/// Keeps zones as sources want them.
+/// A task that keeps the zones of one provider in sync with the desired records.
 pub struct Publisher<P> {
-    /// What it does.
     config: PublisherConfig,
-    /// What lists and changes zones.
     provider: P,
-    /// What is wanted.
+    /// The desired records of this server's sources.
     wanted: watch::Receiver<DesiredBySource>,
-    /// Its zones.
     zones: Vec<ManagedZone>,
-    /// The search for zones, where the provider names them. It is told of as the root zone.
+    /// The state of zone discovery, if the provider supplies the zones. It is reported as the root
+    /// zone.
     discovery: Option<ManagedZone>,
-    /// Its place in a cluster.
+    /// The publisher's candidacy in the cluster's leader election, if it is in a cluster.
     candidacy: Option<Candidacy>,
-    /// How it follows the public address.
+    /// The tracking of the public address, if enabled.
     public: Option<PublicAddressTracker>,
-    /// What it last heard of the other members.
+    /// The latest known state of the other members.
     others: PeerPublishState,
-    /// Whether it ends after one cycle.
+    /// Whether the publisher exits after one cycle.
     is_once: bool,
-    /// Whether it has to find all that is ours, to delete it.
+    /// Whether the publisher is deleting all of its records, and therefore needs complete listings.
     is_withdrawing: bool,
-    /// Tells people.
     reports: PublishReports,
-    /// Counts.
     families: PublishFamilies,
-    /// How many names it added to the gauge of all publishers.
+    /// This publisher's contribution to the legacy gauge of published names, which all publishers
+    /// share.
     legacy_gauge_share: i64,
-    /// Called with the names that have changed elsewhere.
+    /// Called after names have been changed at the provider.
     on_change: Box<ChangeCallback>,
     requests: TakeoverQueue,
 }
 
-/// Called with the zone and its names that have changed.
+/// A callback that receives a zone and the names in it that were changed.
 type ChangeCallback = dyn Fn(&Name, &[&Name]) + Send + Sync;
 
-/// A zone between cycles.
+/// The state that a publisher keeps for one zone between cycles.
 struct ManagedZone {
-    /// Its name.
     apex: Name,
-    /// When it is looked at.
     schedule: CycleSchedule,
-    /// What happened to its names.
     history: ChangeHistory,
-    /// What was said last.
+    /// The latest report on the zone.
     report: Arc<ZoneStatus>,
-    /// The names that are ours, or may be so by now: they are looked up where the zone cannot
+    /// The names that we own or may own by now. They are looked up individually if the zone cannot
     /// be listed.
     owned_names: Vec<Name>,
-    /// Whether something of ours was ever there.
+    /// Whether the zone has ever contained a record of ours.
     is_known: bool,
-    /// The names that are held because many would go at once.
+    /// The names whose deletion is held back because too many would be deleted at once.
     held: BTreeSet<Name>,
-    /// Those that somebody has confirmed since.
+    /// The held names whose deletion the user has since confirmed.
     confirmed: BTreeSet<Name>,
-    /// What a dry run has logged.
+    /// The changes that a dry run logged last.
     dry_run_changes: Vec<NameChange>,
 }
 
-/// What a cycle has come to.
+/// The result of a successful reconciliation cycle for one zone.
 #[derive(Debug, Default)]
 struct CycleResult {
-    /// The names that are left alone.
+    /// The names that were skipped, with the reason.
     skipped: BTreeMap<Name, SkipReason>,
-    /// Those of them that a takeover would help.
+    /// The skipped names that a takeover would unblock.
     claimable: BTreeSet<Name>,
-    /// When something is to be done that has to wait.
+    /// The time at which the next delayed deletion or retry is due.
     next: Option<Instant>,
 }
 
-// === impl Publisher ===
-
 impl<P: Provider> Publisher<P> {
-    /// A publisher that has not begun.
+    /// Creates a publisher. It does nothing until it is run.
     pub fn new(
         config: PublisherConfig,
         provider: P,
@@ -164,8 +156,8 @@ impl<P: Provider> Publisher<P> {
         }
     }
 
-    /// Publishes from the time when `complete` says that all sources have said what they
-    /// have. `confirmed` changes when somebody agrees that many names go.
+    /// Runs the publisher once `complete` signals that all sources have been read. `confirmed`
+    /// changes whenever the user confirms a mass deletion.
     pub async fn run(
         mut self,
         complete: impl Future<Output = ()>,
@@ -208,7 +200,7 @@ impl<P: Provider> Publisher<P> {
         }
     }
 
-    /// Waits until the sources have said what they have, and says so if that takes long.
+    /// Waits until all sources have been read, and reports a problem if that takes long.
     async fn await_sources(&mut self, complete: impl Future<Output = ()>) {
         self.gauge();
         let mut complete = std::pin::pin!(complete);
@@ -230,12 +222,12 @@ impl<P: Provider> Publisher<P> {
         reporter.clear(problems::WAITS, publisher);
     }
 
-    /// Its zones, and the search for them.
+    /// Returns the state of every zone, and that of zone discovery.
     fn all_zones(&self) -> impl Iterator<Item = &ManagedZone> {
         self.zones.iter().chain(&self.discovery)
     }
 
-    /// Looks at the zones that are due.
+    /// Reconciles the zones that are due, or only probes them when on standby.
     async fn run_due_cycles(&mut self) {
         self.discover_zones().await;
         let mut zones = std::mem::take(&mut self.zones);
@@ -252,7 +244,7 @@ impl<P: Provider> Publisher<P> {
         self.gauge();
     }
 
-    /// Compares a zone with what is wanted, and changes it.
+    /// Runs one reconciliation cycle for a zone and updates its schedule and report.
     async fn cycle(&mut self, zone: &mut ManagedZone, is_first: bool) {
         let begin = Instant::now();
         zone.schedule.begin();
@@ -298,7 +290,7 @@ impl<P: Provider> Publisher<P> {
         self.store_report(zone);
     }
 
-    /// Tells of a failure, and puts the next attempt off.
+    /// Logs and reports a failed cycle, and schedules a retry with backoff.
     fn handle_failure(&self, zone: &mut ManagedZone, failure: &PublishError) {
         let (publisher, apex, now) = (&*self.config.name, &zone.apex, Instant::now());
         let (err, hint) = (failure.to_string(), failure.hint());
@@ -320,7 +312,7 @@ impl<P: Provider> Publisher<P> {
         self.store_report(zone);
     }
 
-    /// What is wanted here and at the other members.
+    /// Returns the desired records of this server and of the other members.
     fn all_wanted(&self) -> DesiredBySource {
         let mut wanted = self.wanted.borrow().clone();
         wanted.extend(
@@ -336,8 +328,8 @@ impl<P: Provider> Publisher<P> {
         wanted
     }
 
-    /// The wishes that are for a zone: the one that is closest. Those for none are told of
-    /// with the first.
+    /// Returns the desired records whose closest zone is `apex`. Records outside all zones go to
+    /// the first zone, so that they are reported.
     fn desired_records<'w>(
         &self,
         wanted: &'w DesiredBySource,
@@ -359,10 +351,7 @@ impl<P: Provider> Publisher<P> {
     }
 }
 
-// === impl ZoneState ===
-
 impl ManagedZone {
-    /// A zone that is due now.
     fn new(apex: Name, timing: CycleTiming) -> Self {
         Self {
             apex,
@@ -377,14 +366,15 @@ impl ManagedZone {
         }
     }
 
-    /// Somebody agrees that what is held goes. What is to go later is another matter.
+    /// Confirms the deletions that are currently held. Later mass deletions need a new
+    /// confirmation.
     fn confirm(&mut self) {
         self.confirmed.append(&mut self.held);
     }
 }
 
-/// Leaves a publisher those wishes for each name that have the first ground. A member can see
-/// to that only among its own.
+/// For each name, keeps only those desired records for `publisher` that have the highest
+/// precedence. Each member can only do this among its own sources.
 fn drop_overridden(wanted: &mut DesiredBySource, publisher: &str) {
     let all = wanted
         .values()
@@ -408,7 +398,6 @@ fn drop_overridden(wanted: &mut DesiredBySource, publisher: &str) {
     }
 }
 
-/// The time on the clock.
 #[expect(clippy::disallowed_methods, reason = "people want to know when")]
 fn wall_clock() -> SystemTime {
     SystemTime::now()

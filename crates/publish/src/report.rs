@@ -1,4 +1,4 @@
-//! What people are told of the names that are published.
+//! Status reports on the published names, for the console and the API.
 
 pub(crate) mod problems;
 
@@ -15,93 +15,90 @@ use portolan_proto::Name;
 
 use crate::plan::NameState;
 
-/// What publishers say of their zones. Clones are the same.
+/// The latest report of every publisher on each of its zones. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct PublishReports {
     by_zone: Arc<Mutex<BTreeMap<ReportKey, Arc<ZoneStatus>>>>,
-    /// Shared by all publishers, because a name outside the zones of one is no problem if
-    /// another one has its zone.
+    /// Shared by all publishers, because a name outside one publisher's zones is not a problem if
+    /// another publisher manages its zone.
     reporter: Arc<ProblemReporter>,
 }
 
-/// A publisher by name, and one of its zones.
+/// The key of a report: a publisher's name and one of its zones.
 pub type ReportKey = (Arc<str>, Name);
 
-/// What a publisher says of a zone.
+/// The status of one zone, as reported by its publisher.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZoneStatus {
-    /// The names that are wanted or left alone.
+    /// The status of each name that is desired or skipped.
     pub names: NameStatusList,
-    /// When all was last as it should be.
+    /// The time of the last successful cycle, if any.
     pub success: Option<SystemTime>,
-    /// What is wrong, and what to do about it.
+    /// The current error and a hint on how to fix it, if the last cycle failed.
     pub failure: Option<(String, &'static str)>,
-    /// The member of the cluster that publishes, if it is not this one: that has the names.
+    /// The cluster member that publishes, if it is not this one. Only that member reports the
+    /// names.
     pub elsewhere: Option<String>,
-    /// The number of RRsets whose marks the provider accepted but did not store.
+    /// The number of RRsets whose ownership records the provider accepted but did not store.
     pub(crate) dropped_ownership_records: usize,
 }
 
-/// What becomes of names, in their order. A map would take twice the memory.
+/// The publishing status of each name in a zone, sorted by name. A map would use twice the memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameStatusList(pub(crate) Vec<(Name, NameStatus)>);
 
-/// What becomes of a name.
+/// The publishing status of one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameStatus {
-    /// In a word.
+    /// Whether the name is published, or the category of the reason why not.
     pub state: NameState,
-    /// In a sentence; nothing for one that is published.
+    /// A human-readable explanation; empty for a published name.
     pub why: String,
-    /// Since when.
+    /// The time at which the name entered this state.
     pub since: SystemTime,
-    /// Who wants it.
+    /// The sources that want the name.
     pub sources: Arc<Vec<String>>,
-    /// What to do, if the name is a problem.
+    /// Advice on how to fix the problem, or `None` if no action is needed.
     pub remedy: Option<Cow<'static, str>>,
-    /// Whether a takeover would replace the records that block it.
+    /// Whether a takeover would replace the records that block the name.
     pub is_claimable: bool,
 }
 
-// === impl Entries ===
-
 impl NameStatusList {
-    /// That of a name.
+    /// Returns the status of `name`, if it is listed.
     pub fn get(&self, name: &Name) -> Option<&NameStatus> {
         let index = self.0.binary_search_by(|(it, _)| it.cmp(name)).ok()?;
         self.0.get(index).map(|(_, entry)| entry)
     }
 
-    /// All, with their names.
+    /// Returns all names with their status.
     pub fn all(&self) -> &[(Name, NameStatus)] {
         &self.0
     }
 
-    /// All, without their names.
+    /// Returns the status of every name.
     pub fn values(&self) -> impl Iterator<Item = &NameStatus> {
         self.0.iter().map(|(_, entry)| entry)
     }
 }
 
-// === impl Reports ===
-
 impl PublishReports {
-    /// What each publisher says of each zone.
+    /// Returns the latest report of every publisher on each of its zones.
     pub fn all(&self) -> BTreeMap<ReportKey, Arc<ZoneStatus>> {
         self.lock().clone()
     }
 
-    /// What a publisher says from now on.
+    /// Stores a report, replacing the previous one.
     pub(crate) fn put(&self, key: ReportKey, report: Arc<ZoneStatus>) {
         self.change(|all| drop(all.insert(key, report)));
     }
 
-    /// A publisher says nothing of a zone any more.
+    /// Removes a publisher's report on one zone.
     pub(crate) fn forget(&self, key: &ReportKey) {
         self.change(|all| drop(all.remove(key)));
     }
 
-    /// A publisher says nothing any more.
+    /// Removes all reports of a publisher.
     pub(crate) fn remove(&self, publisher: &Arc<str>) {
         self.change(|all| all.retain(|(name, _), _| name != publisher));
     }
@@ -112,7 +109,7 @@ impl PublishReports {
         problems::update(&self.reporter, &all);
     }
 
-    /// The reports, locked. A panic elsewhere leaves them as good as they were.
+    /// Locks the reports. Poisoning is ignored, since a panic cannot leave them inconsistent.
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ReportKey, Arc<ZoneStatus>>> {
         self.by_zone.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,10 +1,11 @@
-//! Servers that take dynamic updates (RFC 2136): BIND, Knot, PowerDNS and others.
+//! The provider for servers that accept dynamic updates (RFC 2136): BIND, Knot, PowerDNS and
+//! others.
 //!
-//! A cycle has one connection and one question at a time: Knot answers others out of order.
-//! The zone is transferred when its serial has changed, and once an hour: what is edited in
-//! a database need not change that.
+//! A cycle uses one connection with one request at a time, because Knot responds to pipelined
+//! requests out of order. The zone is transferred when its serial has changed, and once an hour,
+//! because edits in a database backend need not change the serial.
 //!
-//! A forwarder zone of Technitium accepts transfers and updates, but answers a SOA query with the
+//! A Technitium forwarder zone accepts transfers and updates, but answers a SOA query with the
 //! record of the public zone, or with none. Such a zone is transferred in every cycle.
 
 mod lookup;
@@ -37,78 +38,76 @@ pub use packed::PackedZone;
 use session::UpdateSession;
 use update::DynamicUpdate;
 
-/// Servers that have the same zones.
+/// A provider that publishes by dynamic update (RFC 2136) to one of several servers with the same
+/// zones.
 pub struct Rfc2136Provider {
-    /// What is known of them.
     config: Rfc2136Config,
-    /// The connection of this cycle.
+    /// The connection of the current cycle.
     session: Option<UpdateSession>,
-    /// The one that is asked first.
+    /// The index of the server to try first.
     first: usize,
-    /// What was listed last.
+    /// The latest transfer of each zone.
     listed: BTreeMap<Name, CachedTransfer>,
-    /// The zones that are not handed over, and when that was tried last.
+    /// The zones whose transfer was refused, with the time of the last attempt.
     refused_transfers: BTreeMap<Name, Instant>,
-    /// Reports those zones.
+    /// Reports the refused transfers as problems.
     reporter: ProblemReporter,
 }
 
-/// What is known of the servers.
+/// The configuration of an RFC 2136 provider.
 pub struct Rfc2136Config {
-    /// The servers; the next one is asked if one cannot be reached.
+    /// The servers. If one is unreachable, the next is tried.
     pub servers: Vec<UpdateServer>,
-    /// What messages are signed with.
+    /// The TSIG key that signs messages, if any.
     pub key: Option<TsigKey>,
-    /// Reads the key again, where it is kept in a file.
+    /// Reloads the key, if it is stored in a file.
     pub reread: Option<Box<dyn Fn() -> Option<TsigKey> + Send + Sync>>,
-    /// Who we are in the zones.
+    /// The owner id in our ownership records.
     pub owner: String,
-    /// How long an answer may take.
+    /// The timeout for each response.
     pub timeout: Duration,
-    /// Whether zones are not asked for as a whole.
+    /// Whether zone transfers are disabled, so that names are looked up individually.
     pub no_transfer: bool,
-    /// Whether they are spoken to over TLS.
+    /// Whether connections use TLS.
     pub is_encrypted: bool,
-    /// The authorities that are trusted then, if not those of the system.
+    /// A file with the trusted CA certificates, or `None` to use those of the system.
     pub authorities: Option<PathBuf>,
 }
 
-/// A server.
+/// The host and port of a server that accepts dynamic updates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpdateServer {
-    /// An address, or a name that has some.
+    /// An IP address or a host name.
     pub host: String,
-    /// Its port.
+    /// The TCP port.
     pub port: u16,
 }
 
-/// A zone that was listed.
+/// A cached zone transfer.
 struct CachedTransfer {
-    /// Its content.
     zone: Arc<PackedZone>,
     /// The serial in the transfer.
     serial: Option<u32>,
-    /// When.
+    /// The time of the transfer.
     at: Instant,
 }
 
-/// How long a zone counts as listed whose serial stays the same, or as one that is not handed
-/// over.
+/// The time after which a zone is transferred again even if its serial is unchanged, and after
+/// which a refused transfer is retried.
 const RELIST_INTERVAL: Duration = Duration::from_hours(1);
 
-/// Most names that change with one message.
+/// Maximum number of names changed by one update message.
 const MAX_BATCH_NAMES: usize = 50;
 
-/// Most octets of such a message.
+/// Maximum size of one update message, in octets.
 const MAX_BATCH_OCTETS: usize = 32 * 1024;
 
-/// If so many changes are refused and none was ever made, no more are tried.
+/// The number of refused changes after which the provider gives up, if no change has ever
+/// succeeded.
 const MAX_INITIAL_REFUSALS: usize = MAX_BATCH_NAMES;
 
-// === impl Rfc2136 ===
-
 impl Rfc2136Provider {
-    /// Nothing is asked yet.
+    /// Creates the provider without connecting to any server.
     pub fn new(config: Rfc2136Config) -> Self {
         Self {
             config,
@@ -146,7 +145,6 @@ impl Rfc2136Provider {
         Err(last.unwrap_or(PublishError::Malformed("no server")))
     }
 
-    /// Lists a zone.
     async fn list_zone(
         &mut self,
         zone: &Name,
@@ -204,7 +202,7 @@ impl Rfc2136Provider {
                              nobody has wanted since the start are not found"
                         );
                     });
-                    // Some servers end the connection with that.
+                    // Some servers close the connection after refusing a transfer.
                     self.connect(zone).await?;
                 }
                 Err(failure) => return Err(failure),
@@ -221,9 +219,9 @@ impl Rfc2136Provider {
         Ok(Arc::new(content))
     }
 
-    /// Makes changes together, or halves them until each that cannot be made stands alone.
-    /// Their `outcomes` come in their order. It is a failure if all are refused because of the
-    /// key, unless the server `is_known` to take changes from us.
+    /// Applies changes in batches, bisecting a failed batch until each failing change is isolated.
+    /// Appends to `outcomes` in the order of the changes. Fails if all changes are refused because
+    /// of the key, unless the server `is_known` to accept our changes.
     async fn apply_changes(
         &mut self,
         zone: &Name,
@@ -231,7 +229,7 @@ impl Rfc2136Provider {
         mut is_known: bool,
         outcomes: &mut Vec<ChangeOutcome>,
     ) -> Result<(), PublishError> {
-        // Whatever comes of it, the zone is another one.
+        // Whatever the outcome, the cached transfer is now stale.
         let is_listed = self.listed.remove(zone).is_some();
         let mut refused = 0;
         let mut waiting = batches(changes, &self.config.owner);
@@ -269,7 +267,7 @@ impl Rfc2136Provider {
             outcomes.push(outcome);
             refused += usize::from(matches!(rcode, Rcode::REFUSED | Rcode::NOTAUTH));
             if !is_known && refused == changes.len().min(MAX_INITIAL_REFUSALS) {
-                // They say nothing of each name.
+                // These refusals are not about the individual names.
                 outcomes.clear();
                 return Err(PublishError::UpdateRefused(zone.clone(), rcode));
             }
@@ -277,7 +275,7 @@ impl Rfc2136Provider {
         Ok(())
     }
 
-    /// Sends an update, and gives the code of the answer.
+    /// Sends an update and returns the response code.
     async fn send(&mut self, zone: &Name, update: &DynamicUpdate) -> Result<Rcode, PublishError> {
         let Some(session) = &mut self.session else {
             return Err(PublishError::Malformed("no connection"));
@@ -292,7 +290,7 @@ impl Rfc2136Provider {
         }
     }
 
-    /// Looks whether the key has been replaced, if that is why the server refuses it.
+    /// Reloads the TSIG key if `failure` suggests that it has been rotated.
     async fn reload_key_if_rejected(&mut self, failure: &PublishError) {
         if !failure.is_key_error() {
             return;
@@ -343,7 +341,7 @@ impl Provider for Rfc2136Provider {
     }
 }
 
-/// Ranges of changes that are made together.
+/// Splits `changes` into index ranges that each fit into one update message.
 fn batches(changes: &[NameChange], owner: &str) -> Vec<(usize, usize)> {
     let mut batches = Vec::new();
     let (mut start, mut octets) = (0, 0);
@@ -361,8 +359,6 @@ fn batches(changes: &[NameChange], owner: &str) -> Vec<(usize, usize)> {
     }
     batches
 }
-
-// === impl Server ===
 
 impl fmt::Display for UpdateServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,42 +1,39 @@
-//! When a zone is looked at.
+//! Scheduling of reconciliation cycles: interval, debounce and backoff.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How often a zone is looked at.
+/// The intervals that determine when a publisher reconciles a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CycleTiming {
-    /// How long after one cycle the next begins, whatever happens.
+    /// The interval between cycles when nothing changes.
     pub interval: Duration,
-    /// How long wishes have to stay the same before a cycle.
+    /// The time for which the desired records must be stable before a cycle starts.
     pub debounce: Duration,
-    /// The longest wait after a first failure; it doubles with each.
+    /// The maximum delay after the first failure. It doubles with each further failure.
     pub backoff: Duration,
-    /// The longest wait of all.
+    /// The upper limit of the delay after failures.
     pub max_backoff: Duration,
 }
 
-/// When a zone is looked at next.
+/// Computes when the next reconciliation cycle of one zone is due.
 #[derive(Debug)]
 pub(crate) struct CycleSchedule {
-    /// How often.
     timing: CycleTiming,
-    /// When it is, if nothing happens.
+    /// The time of the next cycle if the desired records do not change.
     regular: Instant,
-    /// When wishes changed first and last since the last cycle.
+    /// The times of the first and the latest change to the desired records since the last cycle.
     changed: Option<(Instant, Instant)>,
-    /// How often it failed one after the other.
+    /// The number of consecutive failed cycles.
     failures: u32,
-    /// Whether a change of wishes has to wait for the end of the backoff.
+    /// Whether a change to the desired records has to wait until the backoff ends.
     is_backing_off: bool,
 }
 
-/// Wishes that never stay the same are looked at after so many times the time that they
-/// should.
+/// The number of debounce periods after which a cycle starts even if the desired records keep
+/// changing.
 const MAX_DEBOUNCE_PERIODS: u32 = 10;
-
-// === impl Pace ===
 
 impl CycleTiming {
     /// Returns the longest wait after a failure that follows this many earlier ones.
@@ -46,10 +43,8 @@ impl CycleTiming {
     }
 }
 
-// === impl Schedule ===
-
 impl CycleSchedule {
-    /// The first cycle is due now.
+    /// Creates a schedule whose first cycle is due at `now`.
     pub(crate) fn new(timing: CycleTiming, now: Instant) -> Self {
         Self {
             timing,
@@ -60,7 +55,7 @@ impl CycleSchedule {
         }
     }
 
-    /// When the next cycle is due. What changes does not end the wait after a failure.
+    /// Returns when the next cycle is due. Changes do not shorten the backoff after a failure.
     pub(crate) fn due(&self) -> Instant {
         let Some((first, last)) = self.changed.filter(|_| !self.is_backing_off) else {
             return self.regular;
@@ -70,24 +65,24 @@ impl CycleSchedule {
         settled.min(self.regular)
     }
 
-    /// How often it failed one after the other.
+    /// Returns the number of consecutive failed cycles.
     pub(crate) fn failures(&self) -> u32 {
         self.failures
     }
 
-    /// Wishes have changed.
+    /// Records that the desired records have changed.
     pub(crate) fn changed(&mut self, now: Instant) {
         let first = self.changed.map_or(now, |(first, _)| first);
         self.changed = Some((first, now));
     }
 
-    /// A cycle begins.
+    /// Records the start of a cycle, which covers all changes so far.
     pub(crate) fn begin(&mut self) {
         self.changed = None;
     }
 
-    /// A cycle is over; something is to be done at `next`, if that is earlier than the next
-    /// one. `chance` is uniform in `0.0..1.0`.
+    /// Records a successful cycle. The next one is due after the interval, or at `next` if that is
+    /// earlier. `jitter` is uniform in `0.0..1.0`.
     pub(crate) fn done(&mut self, next: Option<Instant>, now: Instant, jitter: f64) {
         self.failures = 0;
         self.is_backing_off = false;
@@ -95,7 +90,7 @@ impl CycleSchedule {
         self.regular = next.map_or(regular, |next| next.min(regular));
     }
 
-    /// A cycle has failed. Gives the time to the next one.
+    /// Records a failed cycle and returns the delay until the next attempt.
     pub(crate) fn failed(&mut self, now: Instant, jitter: f64) -> Duration {
         let wait = self.timing.wait(self.failures).mul_f64(0.5 + 0.5 * jitter);
         self.failures = self.failures.saturating_add(1);
@@ -104,17 +99,18 @@ impl CycleSchedule {
         wait
     }
 
-    /// Lets a change of wishes end the wait after a failure that particular names may have caused.
+    /// Lets a change to the desired records end the backoff, for failures that particular names may
+    /// have caused.
     pub(crate) fn retry_on_change(&mut self) {
         self.is_backing_off = false;
     }
 
-    /// Without changes, or after a failure, it is not looked at before `time`.
+    /// Delays the next regular cycle or retry until at least `time`.
     pub(crate) fn postpone(&mut self, time: Instant) {
         self.regular = self.regular.max(time);
     }
 
-    /// It is looked at as soon as possible.
+    /// Makes the next cycle due immediately.
     pub(crate) fn run_now(&mut self, now: Instant) {
         self.regular = self.regular.min(now);
     }
@@ -163,7 +159,7 @@ mod tests {
         assert_eq!(schedule.failed(start, 0.0).as_secs(), 150);
         schedule.changed(start);
         assert_eq!((schedule.due() - start).as_secs(), 150);
-        // A server that says nothing for ten minutes is asked less than a dozen times.
+        // A server that is unresponsive for ten minutes gets at most a dozen attempts.
         let mut schedule = CycleSchedule::new(TIMING, start);
         let (mut now, mut attempts) = (start, 0);
         while now < start + 600 * SECOND {

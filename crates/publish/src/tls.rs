@@ -1,4 +1,4 @@
-//! Whom a publisher trusts.
+//! The TLS client configuration of publishers.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use tokio_rustls::rustls::ClientConfig;
 
 use crate::error::PublishError;
 
-/// TLS that trusts the authorities of a file, or those of the system.
+/// Builds a TLS client configuration that trusts the CAs in `file`, or those of the system.
 pub(crate) fn tls_config(file: Option<&Path>) -> Result<ClientConfig, PublishError> {
     let trusted = file.map_or_else(system_authorities, |file| authorities(file).map(Some));
     let trusted = trusted.map_err(|error| PublishError::Tls(error.to_string()))?;

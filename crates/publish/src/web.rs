@@ -1,13 +1,14 @@
-//! Providers that speak HTTP: Cloudflare, Gandi, and webhooks of external-dns.
+//! Providers with an HTTP API: Cloudflare, Gandi and external-dns webhooks.
 //!
-//! Each lists [`Records`] and makes [`Step`]s; the rest is common. None of them can prove a
-//! mark in the request that changes its record, so listings are checked instead:
+//! Each lists [`ListedRecords`] and executes [`WriteStep`]s; the rest is shared. None of them can
+//! make a write conditional on an ownership record, so listings are checked instead:
 //!
-//! - one that lacks something which the last one had is believed only the second time;
-//! - a mark that we wrote for a new record is taken back if the record turns out to have
-//!   values that are not ours, because somebody else came first.
+//! - a listing that lacks something from the previous one is trusted only if a second listing
+//!   agrees;
+//! - an ownership record that we wrote for a new RRset is deleted again if the RRset turns out to
+//!   have values that are not ours, because another writer came first.
 //!
-//! A write is never repeated after a lost answer: the next cycle lists the zone.
+//! A write is never repeated after a lost response: the next cycle lists the zone.
 
 mod apply;
 mod client;
@@ -56,44 +57,41 @@ use listing::RrsetKey;
 use properties::SourceProperties;
 use step::WriteStep;
 
-/// A provider that speaks HTTP.
+/// A provider that is managed through an HTTP API.
 pub struct HttpProvider {
-    /// Its protocol.
     api: ProviderApi,
-    /// Sends requests.
     client: ApiClient,
-    /// Who we are, and how that is marked.
+    /// The owner id and the way in which ownership is recorded.
     settings: PlanSettings,
     memory: BTreeMap<Name, ZoneMemory>,
-    /// The names that last got an error while the provider made other writes, and when.
+    /// The names whose last write failed while other writes succeeded, with the time of the
+    /// failure.
     rejected: BTreeMap<Name, Instant>,
 }
 
-/// What is remembered of a zone between cycles.
+/// The state that an HTTP provider keeps for one zone between cycles.
 #[derive(Default)]
 struct ZoneMemory {
-    /// What it had when it was listed last.
+    /// The records of the latest listing.
     listed: ListedRecords,
-    /// The values that we sent for RRsets which no mark is known to be right about.
+    /// The values that we sent for RRsets whose ownership has not been confirmed yet.
     sent: BTreeMap<RrsetKey, BTreeSet<Rdata>>,
     unlisted: UnlistedOwnership,
     given: SourceProperties,
 }
 
-/// The protocol of a provider.
+/// The API that an HTTP provider implements.
 pub enum ProviderApi {
-    /// Cloudflare's, version 4.
+    /// The Cloudflare API, version 4.
     Cloudflare(CloudflareApi),
-    /// Gandi's, version 5.
+    /// The Gandi API, version 5.
     Gandi(GandiApi),
-    /// That of external-dns's webhooks, version 1.
+    /// The external-dns webhook API, version 1.
     Webhook(WebhookApi),
 }
 
-// === impl Web ===
-
 impl HttpProvider {
-    /// Nothing is asked yet.
+    /// Creates the provider without sending any request.
     pub fn new(api: ProviderApi, client: ApiClient, settings: PlanSettings) -> Self {
         Self {
             api,
@@ -104,7 +102,7 @@ impl HttpProvider {
         }
     }
 
-    /// The records of a zone, as the provider lists them now.
+    /// Fetches the current records of a zone.
     async fn read(&mut self, zone: &Name) -> Result<ListedRecords, PublishError> {
         let client = &mut self.client;
         let all = match &mut self.api {
@@ -125,7 +123,7 @@ impl HttpProvider {
         Ok(records)
     }
 
-    /// Makes steps that belong together.
+    /// Executes a group of steps that belong together.
     async fn write(
         &mut self,
         zone: &Name,
@@ -140,7 +138,7 @@ impl HttpProvider {
         }
     }
 
-    /// Takes back the marks of new records that have turned out to be somebody else's.
+    /// Deletes our ownership records for new RRsets that turned out to belong to another writer.
     async fn disown(
         &mut self,
         zone: &Name,
@@ -171,7 +169,7 @@ impl HttpProvider {
             };
             let is_wrong = !listing::data(key.1, found).is_subset(values);
             wrong.extend(is_wrong.then_some(ownership_key));
-            // A wrong mark is remembered until a listing shows that it is gone.
+            // A wrong ownership record is remembered until a listing shows that it is gone.
             is_wrong
         });
         for ownership_key in wrong {
@@ -277,7 +275,8 @@ impl Provider for HttpProvider {
         let is_unproven = self.settings.ownership == OwnershipMode::Txt
             && self.memory.get(zone).is_some_and(|it| !it.sent.is_empty());
         if failure.is_none() && is_unproven {
-            // The next cycle may be another process's, which would believe a wrong mark.
+            // The next cycle may run in another process, which would trust a wrong ownership
+            // record.
             failure = self.list(zone, &NameLookups::default()).await.err();
         }
         let outcomes = run.outcomes;

@@ -1,8 +1,9 @@
-//! The clock, for what speaks to other servers: decisions are told the time.
+//! The clock for the tasks that talk to other servers. Decision logic takes the time as an argument
+//! instead.
 
 use tokio::time::Instant;
 
-/// What time it is.
+/// Returns the current time.
 pub(crate) fn now() -> Instant {
     Instant::now()
 }

@@ -1,4 +1,4 @@
-//! When copies expire, for people: `portolan_zone_expiry_timestamp_seconds`.
+//! The metric `portolan_zone_expiry_timestamp_seconds`, which shows when secondary zones expire.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,35 +13,30 @@ use prometheus::Registry;
 
 use crate::PrimaryServer;
 
-/// The times of all copies. Cloning is cheap, and the clones show the same.
+/// The gauge of the expiry times of all secondary zones. Clones share the same gauge.
 #[derive(Clone, Debug)]
 pub struct ExpiryMetrics {
-    /// Times by zone and primaries.
     gauge: IntGaugeVec,
-    /// How many copies there are of each: after a reload for a moment two.
+    /// The reference count of each series. It is briefly 2 during a reload.
     holders: Arc<Mutex<BTreeMap<ExpiryLabels, usize>>>,
 }
 
-/// The time of one copy.
+/// One secondary zone's series of the expiry gauge. Dropping the last handle removes the series.
 #[derive(Debug)]
 pub(crate) struct ExpiryGauge {
-    /// All times.
     all: ExpiryMetrics,
-    /// What tells it from others.
     labels: ExpiryLabels,
 }
 
-/// The zone, and its primaries.
+/// The label values of a series: the zone and its primaries.
 type ExpiryLabels = [String; 2];
 
-// === impl Expiries ===
-
 impl ExpiryMetrics {
-    /// Shows nothing yet.
+    /// Registers the gauge, initially without any series.
     ///
     /// # Errors
     ///
-    /// If the registry has a family of this name already.
+    /// Fails if the registry already contains a metric of this name.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let gauge = IntGaugeVec::new(
             Opts::new(
@@ -57,7 +52,7 @@ impl ExpiryMetrics {
         })
     }
 
-    /// The time of a copy.
+    /// Returns a handle to the series of a zone and its primaries.
     pub(crate) fn series(&self, apex: &Name, primaries: &[PrimaryServer]) -> ExpiryGauge {
         let servers = primaries.iter().map(|primary| primary.server.to_string());
         let labels = [apex.to_string(), servers.collect::<Vec<_>>().join(" ")];
@@ -66,16 +61,13 @@ impl ExpiryMetrics {
         ExpiryGauge { all, labels }
     }
 
-    /// How many copies there are of each, locked.
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ExpiryLabels, usize>> {
         self.holders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl Expiry ===
-
 impl ExpiryGauge {
-    /// The copy expires then, in seconds since 1970.
+    /// Sets the expiry time, in Unix seconds.
     pub(crate) fn set(&self, end: u64) {
         let end = i64::try_from(end).unwrap_or(i64::MAX);
         self.all.gauge.with_label_values(&self.labels).set(end);
@@ -91,7 +83,7 @@ impl Drop for ExpiryGauge {
         *count -= 1;
         if *count == 0 {
             holders.remove(&self.labels);
-            // Only a series that is not there cannot be removed.
+            // Removal fails only if the series was never set.
             let _ = self.all.gauge.remove_label_values(&self.labels);
         }
     }
@@ -120,7 +112,7 @@ mod tests {
         one.set(7);
         other.set(8);
         assert_eq!(gauge_values(), "7 8");
-        // A reload makes another copy before it gives up the first one.
+        // A reload creates the new handle before it drops the old one.
         let again = handle(1);
         again.set(9);
         drop(one);

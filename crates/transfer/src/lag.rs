@@ -15,18 +15,18 @@ use tokio::time::{Instant, sleep_until};
 use crate::clock::now;
 use crate::{NotifyTarget, PrimaryError, PrimaryServer};
 
-/// How long a secondary has to fetch a version.
+/// The time that a secondary has to fetch a version.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// The shortest pause between two checks of a stale secondary. It doubles up to [`LAST_PAUSE`].
+/// The shortest pause between two checks of a stale secondary. It doubles up to [`MAX_PAUSE`].
 const MIN_PAUSE: Duration = Duration::from_secs(2);
 
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// The most SOA queries at a time.
+/// The maximum number of concurrent SOA queries.
 const MAX_QUERIES: usize = 16;
 
-/// A zone and the number of a secondary.
+/// The apex of a zone and the index of a secondary.
 type LagCheckKey = (Name, usize);
 
 /// The pending checks of all secondaries.
@@ -36,10 +36,10 @@ pub(crate) struct LagChecks {
     queries: JoinSet<(LagCheckKey, Result<u32, PrimaryError>)>,
 }
 
-/// What a check has found.
+/// The result of checking whether a secondary has fetched a version that it acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SecondaryLag {
-    /// The secondary is up to date, or does not tell.
+    /// The secondary is up to date, or does not reveal its serial.
     None,
     /// The secondary has acknowledged `expected`, and has an older serial or no zone.
     Stale { expected: u32, found: Option<u32> },
@@ -47,7 +47,7 @@ pub(crate) enum SecondaryLag {
 
 #[derive(Debug)]
 struct LagCheck {
-    /// When to query the secondary; `None` while the query is running.
+    /// The time of the next query, or `None` while a query is running.
     due: Option<Instant>,
     /// The oldest acknowledged serial that has not been seen on the secondary.
     expected: u32,
@@ -56,8 +56,6 @@ struct LagCheck {
     /// The last pause, if the secondary is stale.
     pause: Option<Duration>,
 }
-
-// === impl LagChecks ===
 
 impl LagChecks {
     /// Schedules a check. A later version does not postpone it, or a zone that keeps changing
@@ -122,7 +120,8 @@ impl LagChecks {
         self.checks.values().filter_map(|check| check.due).min()
     }
 
-    /// Takes the answer to a check, and returns what it shows, if anything.
+    /// Handles the answer to a check. Returns `None` if it is inconclusive or the check was
+    /// dropped.
     fn answered(
         &mut self,
         key: &LagCheckKey,
@@ -140,7 +139,8 @@ impl LagChecks {
                 expected,
                 found: None,
             }),
-            // A stale secondary that is restarting has not caught up by that.
+            // An unreachable secondary that was stale may just be restarting, and has not caught
+            // up.
             Err(PrimaryError::Io(_) | PrimaryError::Timeout(_)) if check.pause.is_some() => None,
             // Anything else may be a secondary that does not allow queries from this host.
             _ => Some(SecondaryLag::None),
@@ -158,8 +158,6 @@ impl LagChecks {
         lag
     }
 }
-
-// === impl Check ===
 
 impl LagCheck {
     fn new(serial: u32, now: Instant) -> Self {

@@ -1,12 +1,12 @@
-//! Zones between servers.
+//! Replication of zones between servers.
 //!
-//! Outwards: [`Notifier`] follows the zones that a server block serves, writes their
-//! journals, and tells secondaries (NOTIFY, RFC 1996). What to send when is decided by
-//! [`Notices`], which knows no socket and no clock. `lag` checks afterwards that a secondary has
-//! the version that it acknowledged.
+//! As a primary: [`ZoneNotifier`] watches the zones that a server block serves, updates their
+//! journals, and sends NOTIFY to secondaries (RFC 1996). [`NotifyQueue`] decides what to send and
+//! when, without a socket or a clock. `lag` later checks that a secondary has the version that it
+//! acknowledged.
 //!
-//! Inwards: [`Copies`] are zones of other servers. Each has a task that asks its primaries,
-//! and hands on what is new of it.
+//! As a secondary: [`SecondaryZoneSet`] holds zones from other servers. Each zone has a task that
+//! queries its primaries and publishes new versions.
 
 #![forbid(unsafe_code)]
 

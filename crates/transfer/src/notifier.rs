@@ -1,4 +1,4 @@
-//! Follows the zones of a server block, and tells secondaries of them.
+//! Watches the zones of a server block and sends NOTIFY to secondaries.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -40,32 +40,30 @@ use crate::lag::SecondaryLag;
 use crate::problems;
 use crate::problems::NotifyError;
 
-/// Keeps the journals of zones, and tells secondaries of each version.
+/// A task that maintains the journals of zones and sends NOTIFY to secondaries for each new
+/// version.
 #[derive(Debug)]
 pub struct ZoneNotifier {
-    /// The journals, for transfers.
+    /// The journals from which outgoing transfers are served.
     journals: Arc<ArcSwap<JournalSet>>,
-    /// Who is told.
     secondaries: Vec<NotifyTarget>,
-    /// `portolan_notifies_total`: direction, result.
+    /// The counter `portolan_notifies_total`, with the labels direction and result.
     count: IntCounterVec,
-    /// Why a secondary, by its number, has given no valid answer, if more than silence is known.
+    /// The reason why a secondary, by index, has given no valid answer, if it is more than a
+    /// timeout.
     errors: BTreeMap<usize, NotifyError>,
     /// Checks that secondaries fetch what they acknowledge.
     lag: LagChecks,
     reporter: ProblemReporter,
-    /// What there is to say.
     queue: NotifyQueue,
-    /// Signed messages that have no answer yet.
+    /// The TSIG state of signed messages that await an answer.
     exchanges: BTreeMap<(Name, usize), TsigExchange>,
     /// The sockets, by the address that they are bound to.
     sockets: BTreeMap<IpAddr, Arc<UdpSocket>>,
 }
 
-// === impl Notifier ===
-
 impl ZoneNotifier {
-    /// Will write `journals`, and tell `secondaries`.
+    /// Creates a notifier that updates `journals` and notifies `secondaries`.
     pub fn new(
         journals: Arc<ArcSwap<JournalSet>>,
         secondaries: Vec<NotifyTarget>,
@@ -84,7 +82,7 @@ impl ZoneNotifier {
         }
     }
 
-    /// Follows the versions of zones until there are no more.
+    /// Processes new versions of the zones until their sender is dropped.
     pub async fn run(mut self, mut versions: watch::Receiver<Arc<ZoneMap>>) {
         let zones = Arc::clone(&versions.borrow_and_update());
         self.announce_all(zones).await;
@@ -116,8 +114,8 @@ impl ZoneNotifier {
         }
     }
 
-    /// Tells of all zones, also of those whose journals have outlived a reload: that may have
-    /// brought another secondary, key or source.
+    /// Schedules a NOTIFY for every zone, even if its journal survived a reload, because the reload
+    /// may have changed a secondary, key or source address.
     async fn announce_all(&mut self, zones: Arc<ZoneMap>) {
         self.update_zones(Arc::clone(&zones)).await;
         for zone in zones.iter().filter_map(|(_, zone)| zone.ok()) {
@@ -125,11 +123,11 @@ impl ZoneNotifier {
         }
     }
 
-    /// Takes the zones as they are now.
+    /// Updates the journals from `zones` and schedules a NOTIFY for each changed zone.
     async fn update_zones(&mut self, zones: Arc<ZoneMap>) {
         let mut journals = JournalSet::clone(&self.journals.load());
         let served = Arc::clone(&zones);
-        // To compare large zones takes time.
+        // Comparing large zones is slow.
         let followed = tokio::task::spawn_blocking(move || {
             let changed = journals.update(&zones);
             (journals, changed)
@@ -146,7 +144,7 @@ impl ZoneNotifier {
         }
     }
 
-    /// Has the secondaries of a zone told of it.
+    /// Schedules a NOTIFY to each secondary of the zone `apex`.
     fn changed(&mut self, apex: &Name) {
         for (number, secondary) in self.secondaries.iter().enumerate() {
             if secondary.covers(apex) {
@@ -155,7 +153,7 @@ impl ZoneNotifier {
         }
     }
 
-    /// Sends what is due.
+    /// Sends the messages that are due, and reports secondaries that have not answered.
     async fn send_due(&mut self) {
         while let Some(next) = self.queue.next(now(), rand::random()) {
             let notice = match next {
@@ -177,7 +175,6 @@ impl ZoneNotifier {
         }
     }
 
-    /// Sends one message.
     async fn send(&mut self, notice: &PendingNotify) -> io::Result<()> {
         let journals = self.journals.load();
         let journal = journals.get(&notice.apex);
@@ -208,11 +205,11 @@ impl ZoneNotifier {
         Ok(())
     }
 
-    /// Takes an answer.
+    /// Handles a datagram that may be a secondary's response.
     fn handle_response(&mut self, message: &[u8], from: SocketAddr) {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         let servers = self.secondaries.iter().enumerate();
-        // One server may stand in several lines.
+        // The same server may be configured more than once.
         let numbers = servers.filter(|(_, secondary)| secondary.server == from);
         let numbers: Vec<usize> = numbers.map(|(number, _)| number).collect();
         for number in numbers {
@@ -228,7 +225,8 @@ impl ZoneNotifier {
         }
     }
 
-    /// What a secondary says to which message.
+    /// Verifies a response from the secondary `number` and matches it to an outstanding NOTIFY.
+    /// Returns `None` if it is malformed or fails TSIG verification.
     fn match_response(
         &mut self,
         mut message: Vec<u8>,
@@ -242,8 +240,8 @@ impl ZoneNotifier {
         }
         let about = (apex, number);
         if let Some(exchange) = self.exchanges.get(&about) {
-            // What is not signed as it should be may be from anybody. It is only kept to
-            // explain why no valid answer comes.
+            // A response without a valid signature may be forged. Its error is kept only to explain
+            // why no valid answer arrives.
             if let Err(error) = exchange.clone().verify(&mut message, unix_seconds()) {
                 self.errors.insert(number, NotifyError::Unverified(error));
                 return None;
@@ -273,7 +271,7 @@ impl ZoneNotifier {
         }
     }
 
-    /// Says that a secondary does not listen.
+    /// Raises the problem that a secondary does not accept NOTIFY.
     fn report_failure(&self, apex: &Name, number: usize, error: &NotifyError) {
         let Some(secondary) = self.secondaries.get(number) else {
             return;
@@ -302,7 +300,7 @@ impl ZoneNotifier {
         }
     }
 
-    /// Clears the problems of the zones that are no longer served.
+    /// Clears the problems of the zones that are not served.
     fn clear_unserved(&self, zones: &ZoneMap) {
         let active = self.reporter.active();
         if active.is_empty() {
@@ -322,18 +320,18 @@ impl ZoneNotifier {
         }
     }
 
-    /// Counts what became of a version.
+    /// Counts the result of an outgoing NOTIFY.
     fn count(&self, result: &str) {
         self.count.with_label_values(&["out", result]).inc();
     }
 }
 
-/// Waits for the next message at any of some sockets.
+/// Waits for the next datagram on any of `sockets`.
 async fn receive(sockets: &[Arc<UdpSocket>], buffer: &mut [u8]) -> (usize, SocketAddr) {
     std::future::poll_fn(|context| {
         for socket in sockets {
             let mut buffer = tokio::io::ReadBuf::new(buffer);
-            // An error is about a message that was sent: it is sent again.
+            // A receive error refers to an earlier message, which will be retried anyway.
             while let std::task::Poll::Ready(received) = socket.poll_recv_from(context, &mut buffer)
             {
                 if let Ok(from) = received {
@@ -346,7 +344,7 @@ async fn receive(sockets: &[Arc<UdpSocket>], buffer: &mut [u8]) -> (usize, Socke
     .await
 }
 
-/// Tells of a zone: a question for its SOA, and the SOA as a hint (RFC 1996 §3.7).
+/// Builds a NOTIFY message: a question for the zone's SOA, with the SOA as a hint (RFC 1996 §3.7).
 fn build_notify(id: u16, zone: &Zone) -> Vec<u8> {
     let apex = zone.apex();
     let soa = zone.rrset(apex, Rtype::SOA).map(RrsetRef::as_wire);
@@ -365,5 +363,5 @@ fn build_notify(id: u16, zone: &Zone) -> Vec<u8> {
     message
 }
 
-/// Most octets of an answer: it has a question, an OPT and a signature.
+/// The maximum size of a response, which contains a question, an OPT record and a signature.
 const MAX_RESPONSE_BYTES: usize = 1232;

@@ -1,4 +1,4 @@
-//! Whom to tell of which zone, and when (RFC 1996).
+//! Schedules NOTIFY messages and their retries (RFC 1996).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,64 +7,63 @@ use portolan_proto::Name;
 use portolan_proto::Rcode;
 use tokio::time::Instant;
 
-/// What is to be told, and what was.
+/// The schedule of NOTIFY messages for each zone and secondary.
 ///
 /// ```text
-///           changed                due              answered
-///   nothing ------> waiting (for [`GAP`]) ---> sent -------> nothing
-///                                              |  ^
-///                                              +--+ no answer in time, MOST times
+///        changed             due            answered
+///   idle -------> waiting -------> sent -------------> idle
+///                                  |  ^
+///                                  +--+ timeout, up to MAX_ATTEMPTS times
 /// ```
 ///
-/// A version that is refused or never answered is told again after [`RETRY`], because nothing else
-/// shows that the secondary has been fixed.
+/// Consecutive versions are at least [`MIN_NOTIFY_INTERVAL`] apart. A version that is refused or
+/// never answered is announced again after [`MIN_RETRY_DELAY`], because nothing else shows that the
+/// secondary has been fixed.
 #[derive(Debug, Default)]
 pub struct NotifyQueue {
-    /// By zone, and number of the secondary.
+    /// The state for each apex and index of a secondary.
     by_zone: BTreeMap<(Name, usize), NotifyState>,
 }
 
-/// How far a secondary has been told of a zone.
+/// The progress of notifying one secondary about one zone.
 #[derive(Clone, Copy, Debug)]
 struct NotifyState {
-    /// When the next message is sent; `None` if there is nothing to say.
+    /// The time of the next message, or `None` if none is pending.
     due: Option<Instant>,
-    /// How often this version was told.
+    /// The number of messages sent for the current version.
     sent: u32,
-    /// The id of the last message, until that is answered.
+    /// The ID of the last message, until it is answered.
     awaited: Option<u16>,
-    /// Since when messages get no answer, of whichever version.
+    /// The time of the first unanswered message, for any version.
     unanswered_since: Option<Instant>,
-    /// Until when the next version waits.
+    /// The earliest time at which the next version may be announced.
     not_before: Instant,
 }
 
-/// A message to send.
+/// A NOTIFY message that is due to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingNotify {
-    /// The zone.
+    /// The apex of the changed zone.
     pub apex: Name,
-    /// Number of the secondary.
+    /// The index of the secondary.
     pub secondary: usize,
-    /// The id.
+    /// The DNS message ID.
     pub id: u16,
 }
 
-/// What a secondary makes of a message.
+/// The classification of a secondary's response to a NOTIFY.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotifyOutcome {
-    /// It knows.
+    /// The secondary acknowledged the NOTIFY.
     Acknowledged,
-    /// It answers with an error.
+    /// The secondary answered with an error code.
     Refused,
-    /// Nobody waited for this.
+    /// The response matches no outstanding message.
     Unsolicited,
 }
 
-// === impl Notices ===
-
 impl NotifyQueue {
-    /// A zone has changed. Changes that follow one another soon are told together.
+    /// Schedules a NOTIFY for a changed zone. Changes in quick succession are coalesced.
     pub fn changed(&mut self, apex: &Name, secondary: usize, now: Instant) {
         let state = self.by_zone.entry((apex.clone(), secondary));
         let state = state.or_insert(NotifyState {
@@ -78,18 +77,18 @@ impl NotifyQueue {
         state.sent = 0;
     }
 
-    /// A zone is served no more.
+    /// Drops the state of the zones that `is_served` rejects.
     pub fn retain(&mut self, is_served: impl Fn(&Name) -> bool) {
         self.by_zone.retain(|(apex, _), _| is_served(apex));
     }
 
-    /// When there is something to do next.
+    /// Returns the time at which the next message is due, if any.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.by_zone.values().filter_map(|state| state.due).min()
     }
 
-    /// The next message that is due; `id` is its id. The error is a zone of which a
-    /// secondary has not taken any notice.
+    /// Returns the next message that is due, with the ID `id`. An `Err` names a zone and a
+    /// secondary that has answered none of the attempts.
     pub fn next(&mut self, now: Instant, id: u16) -> Option<Result<PendingNotify, (Name, usize)>> {
         let retry = self.retry();
         let is_due = |state: &NotifyState| state.due.is_some_and(|due| due <= now);
@@ -119,7 +118,7 @@ impl NotifyQueue {
         }))
     }
 
-    /// A secondary has answered.
+    /// Handles a secondary's response to `notice`.
     pub fn answered(
         &mut self,
         notice: &PendingNotify,
@@ -136,7 +135,7 @@ impl NotifyQueue {
         };
         (state.awaited, state.unanswered_since) = (None, None);
         let is_taken = rcode == Rcode::NOERROR;
-        // Otherwise a newer version waits to be told.
+        // If `sent` is zero, a newer version is already scheduled.
         if state.sent > 0 {
             (state.due, state.sent) = ((!is_taken).then(|| now + retry), 0);
         }
@@ -146,44 +145,43 @@ impl NotifyQueue {
         }
     }
 
-    /// Returns the pause before a failed version is told again. It grows with the number of
-    /// zones, so that a dead secondary of thousands of them causes little traffic.
+    /// Returns the delay before a failed version is announced again. It grows with the number of
+    /// zones, so that a dead secondary with thousands of zones causes little traffic.
     fn retry(&self) -> Duration {
         let count = u32::try_from(self.by_zone.len()).unwrap_or(u32::MAX);
         MIN_RETRY_DELAY.max(RETRY_PER_ZONE.saturating_mul(count))
     }
 }
 
-/// The shortest pause before a failed version is told again.
+/// The minimum delay before a failed version is announced again.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// The share of each zone and secondary in that pause.
+/// The contribution of each zone and secondary to the retry delay.
 const RETRY_PER_ZONE: Duration = Duration::from_millis(100);
 
-/// Between two versions that a secondary is told of: it has the last one soon enough, and
-/// containers that start one after the other do not keep it busy.
+/// The minimum time between NOTIFY messages for successive versions. The secondary still gets the
+/// last version promptly, but a series of container starts does not keep it busy.
 pub(crate) const MIN_NOTIFY_INTERVAL: Duration = Duration::from_secs(4);
 
-/// How long a secondary has for its first answer; each time twice as long.
+/// The timeout of the first attempt. It doubles with each retry.
 const INITIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often a version is told (RFC 1996 §3.6). The last answer is awaited for 16 s.
+/// The maximum number of messages per version (RFC 1996 §3.6). The last attempt has a timeout of 16
+/// s.
 const MAX_ATTEMPTS: u32 = 5;
 
-/// How long a secondary may be silent: the time of all tries of one version. A zone that keeps
-/// changing never gets to the last of them.
+/// The time without a response after which a secondary is reported: the total timeout of all
+/// attempts. It is needed because a zone that keeps changing never reaches the last attempt.
 const UNRESPONSIVE_TIMEOUT: Duration = INITIAL_TIMEOUT.saturating_mul(2_u32.pow(MAX_ATTEMPTS) - 1);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The zone of all tests.
     fn apex() -> Name {
         "example.org".parse().unwrap()
     }
 
-    /// A message about it.
     fn notice(secondary: usize, id: u16) -> PendingNotify {
         let apex = apex();
         PendingNotify {
@@ -193,8 +191,9 @@ mod tests {
         }
     }
 
-    /// Lets so many seconds pass with a change in each of the first `changes`, and answers
-    /// if it `listens`. Gives when messages were sent, and when the secondary was given up.
+    /// Simulates `seconds` seconds with a change in each of the first `changes`. The secondary
+    /// responds if `listens` is set. Returns the times of the messages, and the times at which the
+    /// secondary was reported as unresponsive.
     fn run(seconds: u64, changes: u64, listens: bool) -> (Vec<u64>, Vec<u64>) {
         let begin = Instant::now();
         let (mut notices, mut sent, mut lost) = (NotifyQueue::default(), Vec::new(), Vec::new());
@@ -277,7 +276,7 @@ mod tests {
             );
         }
         assert_eq!(notices.poll_timeout(), Some(now + MIN_RETRY_DELAY));
-        // It is told of the next version without that pause.
+        // A new version does not wait for the retry delay.
         notices.changed(&apex(), 1, now + MIN_NOTIFY_INTERVAL);
         assert!(matches!(
             notices.next(now + MIN_NOTIFY_INTERVAL, 8),

@@ -1,4 +1,4 @@
-//! Asks a primary for a zone.
+//! The client that queries serials and transfers zones from a primary.
 
 use std::io;
 use std::net::SocketAddr;
@@ -29,57 +29,53 @@ use tokio::net::TcpStream;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
-/// A server that a zone comes from.
+/// A primary server from which zones are transferred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrimaryServer {
-    /// Where it is.
+    /// The address and port of the server.
     pub server: SocketAddr,
-    /// What questions are signed with. Answers have to be, then.
+    /// The TSIG key for requests. If it is set, responses must be signed too.
     pub key: Option<TsigKey>,
 }
 
-/// Why a primary is of no use.
+/// The reason why a SOA query or a zone transfer from a primary failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PrimaryError {
-    /// It cannot be reached, or breaks off.
+    /// The server is unreachable or closed the connection.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// It takes too long.
+    /// The server did not respond within this time.
     #[error("no answer within {0:?}")]
     Timeout(Duration),
-    /// Its answer cannot be read.
+    /// The response cannot be parsed.
     #[error("the answer cannot be read: {0}")]
     Message(#[from] MessageError),
-    /// Its answer is not signed as it should be.
+    /// The response failed TSIG verification.
     #[error("{0}")]
     Unverified(#[from] TsigVerifyError),
-    /// It does not have the zone.
+    /// The server is not authoritative for the zone.
     #[error("it answers {0}, but is not authoritative for the zone or sent no SOA record")]
     NoZone(Rcode),
-    /// What it sends is no transfer.
+    /// The transfer was refused or is invalid.
     #[error("{0}")]
     Transfer(#[from] TransferError),
 }
 
-/// A question on its way.
+/// An encoded request to a primary, with the state needed to verify its responses.
 struct PrimaryRequest {
-    /// The message.
     octets: Vec<u8>,
-    /// Its id.
     id: u16,
-    /// What verifies the answer.
+    /// The TSIG state, if the request is signed.
     exchange: Option<TsigExchange>,
 }
 
-// === impl Primary ===
-
 impl PrimaryServer {
-    /// Queries the serial of a zone: over UDP, and if that fails over TCP.
+    /// Queries the serial of a zone over UDP and, if that fails, over TCP.
     ///
     /// # Errors
     ///
-    /// The failure of the query over TCP.
+    /// Returns the error of the TCP query.
     pub async fn serial(&self, apex: &Name) -> Result<u32, PrimaryError> {
         for attempt_timeout in UDP_TIMEOUTS {
             let request = self.build_request(apex, Rtype::SOA, None);
@@ -96,7 +92,7 @@ impl PrimaryServer {
         with_timeout(TCP_TIMEOUT, over_stream).await
     }
 
-    /// Asks over UDP.
+    /// Queries the serial over UDP, ignoring invalid and truncated responses.
     async fn query_udp(
         &self,
         apex: &Name,
@@ -107,7 +103,7 @@ impl PrimaryServer {
             SocketAddr::V6(_) => ([0_u16; 8], 0).into(),
         };
         let socket = UdpSocket::bind(local).await?;
-        // What comes from anywhere else is not received.
+        // A connected socket receives only from the primary.
         socket.connect(self.server).await?;
         socket.send(&request.octets).await?;
         let mut buffer = vec![0; usize::from(u16::MAX)];
@@ -123,7 +119,7 @@ impl PrimaryServer {
         }
     }
 
-    /// Has the zone sent: what is new of `base`, if there is one.
+    /// Transfers the zone: by IXFR if there is a `base`, otherwise by AXFR.
     pub(crate) async fn transfer(
         &self,
         apex: &Name,
@@ -141,7 +137,7 @@ impl PrimaryServer {
             loop {
                 let message =
                     with_timeout(MESSAGE_TIMEOUT, receive(&mut stream, &mut request)).await?;
-                // To put a large zone together takes time.
+                // Assembling a large zone is slow.
                 let taken = tokio::task::spawn_blocking(move || {
                     let progress = incoming.push(&message);
                     (incoming, progress)
@@ -150,7 +146,7 @@ impl PrimaryServer {
                 incoming = returned;
                 match progress? {
                     TransferProgress::More => {}
-                    // RFC 8945 §5.3.1: the last message is signed.
+                    // RFC 8945 §5.3.1: the last message must be signed.
                     _ if !request.is_complete() => return Err(TsigVerifyError::Unsigned.into()),
                     done => return Ok(done),
                 }
@@ -159,7 +155,8 @@ impl PrimaryServer {
         with_timeout(TRANSFER_TIMEOUT, all).await
     }
 
-    /// A question about a zone; with the SOA of a copy, if there is one (RFC 1995 §3).
+    /// Builds and signs a request for a zone. For IXFR, it includes the SOA of `base` (RFC 1995
+    /// §3).
     fn build_request(&self, apex: &Name, qtype: Rtype, base: Option<&Zone>) -> PrimaryRequest {
         let id = rand::random();
         let soa = base.and_then(|base| base.rrset(apex, Rtype::SOA));
@@ -181,7 +178,7 @@ impl PrimaryServer {
         }
     }
 
-    /// Connects, and sends a question.
+    /// Opens a TCP connection and sends `request`.
     async fn connect(&self, request: &PrimaryRequest) -> Result<TcpStream, PrimaryError> {
         let mut stream = TcpStream::connect(self.server).await?;
         let length = u16::try_from(request.octets.len()).unwrap_or_default();
@@ -191,10 +188,8 @@ impl PrimaryServer {
     }
 }
 
-// === impl Question ===
-
 impl PrimaryRequest {
-    /// Reads an answer, if it is signed as it should be.
+    /// Verifies the TSIG signature of a response, if one is required, and parses it.
     fn parse_response(&mut self, mut octets: Vec<u8>) -> Result<Message, PrimaryError> {
         if let Some(exchange) = &mut self.exchange {
             exchange.verify(&mut octets, unix_seconds())?;
@@ -202,13 +197,13 @@ impl PrimaryRequest {
         Ok(Message::parse(octets)?)
     }
 
-    /// Whether the last answer was signed, if it had to be.
+    /// Returns whether the last response was signed, or no signature is required.
     fn is_complete(&self) -> bool {
         self.exchange.as_ref().is_none_or(TsigExchange::is_complete)
     }
 }
 
-/// The next message of a stream that answers a question.
+/// Reads and verifies the next response to `request` from a TCP stream.
 async fn receive(
     stream: &mut TcpStream,
     request: &mut PrimaryRequest,
@@ -223,7 +218,7 @@ async fn receive(
     Ok(message)
 }
 
-/// The serial in an answer with authority.
+/// Extracts the serial from an authoritative response to the SOA query for `apex`.
 fn serial_of(message: &Message, apex: &Name) -> Result<u32, PrimaryError> {
     let is_soa_question = |(qname, rtype, _): (Qname, Rtype, Class)| {
         qname == Qname::from(apex) && rtype == Rtype::SOA
@@ -233,7 +228,7 @@ fn serial_of(message: &Message, apex: &Name) -> Result<u32, PrimaryError> {
     serial.ok_or_else(|| PrimaryError::NoZone(message.rcode()))
 }
 
-/// The result of what has so much time.
+/// Runs `work` with a timeout.
 async fn with_timeout<T>(
     time: Duration,
     work: impl Future<Output = Result<T, PrimaryError>>,
@@ -242,14 +237,14 @@ async fn with_timeout<T>(
     done.unwrap_or(Err(PrimaryError::Timeout(time)))
 }
 
-/// How long each datagram is waited for.
+/// The timeout of each attempt over UDP.
 const UDP_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(2)];
 
-/// How long an answer over TCP is waited for.
+/// The timeout for connecting, or for a whole SOA query, over TCP.
 const TCP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the next message of a transfer is waited for.
+/// The timeout for each message of a transfer.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a transfer may take.
+/// The timeout for a whole transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_mins(10);

@@ -1,4 +1,4 @@
-//! The problems of copies, and of the secondaries of this server's zones.
+//! Problem reports for secondary zones, and for the secondaries of this server's zones.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -20,18 +20,18 @@ pub(crate) const STORE_FAILS: ProblemKind = ProblemKind::warning("store_fails");
 pub(crate) const NOTIFY_FAILS: ProblemKind = ProblemKind::warning("notify_fails");
 pub(crate) const SECONDARY_STALE: ProblemKind = ProblemKind::warning("secondary_stale");
 
-/// Why a copy could not be refreshed from some primaries.
+/// The reason why a secondary zone could not be refreshed from one or more primaries.
 #[derive(Clone, Debug)]
 pub(crate) struct RefreshError {
-    /// What each primary did.
+    /// The error of each primary, as text.
     pub(crate) cause: String,
-    /// How to fix the first of them.
+    /// The fix for the first error.
     remedy: String,
-    /// Whether some primaries answer, but all of these with a lower serial than that of the copy.
+    /// Whether all primaries that answered have a lower serial than the local zone.
     pub(crate) is_lower_serial: bool,
 }
 
-/// Why a secondary has not acknowledged a NOTIFY.
+/// The reason why a secondary has not acknowledged a NOTIFY.
 #[derive(Clone, Debug)]
 pub(crate) enum NotifyError {
     Unsent(String),
@@ -39,8 +39,6 @@ pub(crate) enum NotifyError {
     Unverified(TsigVerifyError),
     Refused(Rcode),
 }
-
-// === impl RefreshError ===
 
 impl RefreshError {
     /// Describes the failures of primaries, if there are any.
@@ -56,7 +54,7 @@ impl RefreshError {
         })
     }
 
-    /// Describes a primary whose serial is lower than that of the copy.
+    /// Describes a primary whose serial is lower than that of the local zone.
     pub(crate) fn serial_went_back(server: SocketAddr, serial: u32, copy: u32) -> Self {
         Self {
             cause: format!(
@@ -82,8 +80,6 @@ impl RefreshError {
         }
     }
 }
-
-// === impl NotifyError ===
 
 impl fmt::Display for NotifyError {
     /// Writes the rest of a sentence about the secondary.
@@ -114,7 +110,7 @@ pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
         .with_remedy(&*error.remedy)
 }
 
-/// Describes an expired copy, with the reason for the last failed refresh if there was one.
+/// Describes an expired zone, with the reason for the last failed refresh if there was one.
 pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem {
     let problem = zone_problem(ZONE_MISSING, apex, "has expired");
     match error {
@@ -130,7 +126,7 @@ pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem
     }
 }
 
-/// Describes a copy that is served although it cannot be refreshed.
+/// Describes a zone that is served although it cannot be refreshed.
 pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
     zone_problem(ZONE_STALE, apex, "cannot be refreshed")
         .with_detail(format!(
@@ -153,7 +149,7 @@ pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
         .with_remedy(&*error.remedy)
 }
 
-/// Describes a stored copy that cannot be used.
+/// Describes a stored zone that cannot be loaded.
 pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> Problem {
     let remedy = match error {
         StoreError::Io(error) => store_remedy(error),
@@ -164,7 +160,7 @@ pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> 
         .with_remedy(remedy)
 }
 
-/// Describes a copy that cannot be stored.
+/// Describes a zone that cannot be written to the store.
 pub(crate) fn store_unwritable(apex: &Name, file: &Path, error: &io::Error) -> Problem {
     let consequence = "After a restart, the current copy is not served until a primary answers.";
     store_problem(apex, file, "cannot be written")
@@ -223,7 +219,7 @@ pub(crate) fn secondary_stale(
         )
 }
 
-/// Returns the subject of the problems of a copy: its name without the final dot.
+/// Returns the subject of the problems of a secondary zone: its name without the final dot.
 pub(crate) fn zone_subject(apex: &Name) -> String {
     match apex.is_root() {
         true => apex.to_string(),

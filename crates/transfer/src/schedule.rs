@@ -1,25 +1,23 @@
-//! When a zone is asked for, and when a copy of it has expired (RFC 1035 §3.3.13).
+//! The refresh, retry and expiry timers of a secondary zone (RFC 1035 §3.3.13).
 
 use std::time::Duration;
 
 use portolan_zone::SoaTimes;
 use tokio::time::Instant;
 
-/// The times of one copy.
+/// The times at which a secondary zone is next refreshed and at which it expires.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RefreshSchedule {
-    /// When the primaries are asked next.
+    /// The time of the next refresh.
     next: Instant,
-    /// When the copy is served no more; `None` if there is none.
+    /// The time at which the zone expires, or `None` if it is not loaded or has expired.
     expires: Option<Instant>,
-    /// How often the primaries failed one after the other.
+    /// The number of consecutive failed refreshes.
     failures: u32,
 }
 
-// === impl Schedule ===
-
 impl RefreshSchedule {
-    /// Without a copy: the primaries are asked at once.
+    /// Creates the schedule of a zone that is not loaded. A refresh is due immediately.
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             next: now,
@@ -28,13 +26,14 @@ impl RefreshSchedule {
         }
     }
 
-    /// With a copy that a primary confirmed some time ago. They are asked at once.
+    /// Creates the schedule of a zone that a primary confirmed `age` ago. A refresh is due
+    /// immediately.
     pub(crate) fn resumed(times: &SoaTimes, age: Duration, now: Instant) -> Self {
         let left = seconds(times.expire).saturating_sub(age);
         Self::until(now + left, now)
     }
 
-    /// With a copy that expires at a known time. The primaries are queried at once.
+    /// Creates the schedule of a zone that expires at `expires`. A refresh is due immediately.
     pub(crate) fn until(expires: Instant, now: Instant) -> Self {
         Self {
             expires: Some(expires),
@@ -42,25 +41,25 @@ impl RefreshSchedule {
         }
     }
 
-    /// When the primaries are asked next.
+    /// Returns the time of the next refresh.
     pub(crate) fn next(&self) -> Instant {
         self.next
     }
 
-    /// When the copy is served no more.
+    /// Returns the time at which the zone expires, or `None` if it is not loaded or has expired.
     pub(crate) fn expires(&self) -> Option<Instant> {
         self.expires
     }
 
-    /// A primary has said that the zone has changed.
+    /// Makes a refresh due immediately, in response to a NOTIFY.
     pub(crate) fn notified(&mut self, now: Instant) {
         self.next = now;
     }
 
-    /// A primary has confirmed the copy, or given a new one, whose times are these.
+    /// Restarts both timers from `times`, after a primary has confirmed or replaced the zone.
     pub(crate) fn confirmed(&mut self, times: &SoaTimes, now: Instant) {
         self.failures = 0;
-        // Where EXPIRE is shorter than REFRESH, the copy would expire in between.
+        // If EXPIRE is shorter than REFRESH, the zone would otherwise expire between refreshes.
         let before_end = (seconds(times.expire) / 2).max(INITIAL_BACKOFF);
         self.next = now
             + seconds(times.refresh)
@@ -69,7 +68,8 @@ impl RefreshSchedule {
         self.expires = Some(now + seconds(times.expire));
     }
 
-    /// No primary has given an answer that is of use. `times` are those of the copy.
+    /// Schedules a retry after a failed refresh. `times` are those of the local zone; without them,
+    /// the retry uses exponential backoff.
     pub(crate) fn failed(&mut self, times: Option<&SoaTimes>, now: Instant) {
         let pause = match times {
             Some(times) => seconds(times.retry).max(MIN_REFRESH_INTERVAL),
@@ -85,32 +85,29 @@ impl RefreshSchedule {
         self.next = self.next.min(now + MAX_BACKOFF);
     }
 
-    /// The copy is served no more. The primaries are asked on.
+    /// Stops the expiry timer after the zone has expired. Refreshes continue.
     pub(crate) fn expired(&mut self) {
         self.expires = None;
     }
 }
 
-/// A time of a SOA.
 fn seconds(seconds: u32) -> Duration {
     Duration::from_secs(seconds.into())
 }
 
-/// REFRESH and RETRY count as so much at least: some zones have none.
+/// The lower limit for REFRESH and RETRY, which are zero in some zones.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long a primary is left alone that failed before there is a copy; each time twice as
-/// long.
+/// The first retry delay for a zone that is not loaded. It doubles with each failure.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
 
-/// The longest such pause.
+/// The maximum retry delay for a zone that is not loaded.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A SOA with these times.
     const TIMES: SoaTimes = SoaTimes {
         serial: 1,
         refresh: 3600,
@@ -119,7 +116,6 @@ mod tests {
         minimum: 60,
     };
 
-    /// Seconds between two times.
     fn seconds_between(begin: Instant, then: Instant) -> u64 {
         then.saturating_duration_since(begin).as_secs()
     }
@@ -162,7 +158,7 @@ mod tests {
         assert_eq!(schedule.next(), later);
         schedule.failed(Some(&TIMES), later);
         assert_eq!(seconds_between(later, schedule.next()), 600);
-        // The end stays where it was.
+        // A failure does not change the expiry.
         assert_eq!(
             schedule.expires().map(|end| seconds_between(begin, end)),
             Some(86400)

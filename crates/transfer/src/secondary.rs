@@ -5,23 +5,21 @@ use std::net::{IpAddr, SocketAddr};
 use portolan_proto::Name;
 use portolan_tsig::TsigKey;
 
-/// A server that is told of zones.
+/// A secondary server to which NOTIFY messages are sent.
 #[derive(Clone, Debug)]
 pub struct NotifyTarget {
-    /// The zones within these.
+    /// The secondary is notified about the zones at or below these names.
     pub zones: Vec<Name>,
-    /// Where it is.
+    /// The address and port of the secondary.
     pub server: SocketAddr,
-    /// The address that it is told from; `None` for what the system takes.
+    /// The source address for NOTIFY, or `None` to let the system choose.
     pub source: Option<IpAddr>,
-    /// What messages are signed with.
+    /// The TSIG key with which NOTIFY messages are signed.
     pub key: Option<TsigKey>,
 }
 
-// === impl Secondary ===
-
 impl NotifyTarget {
-    /// Whether it is told of a zone.
+    /// Returns whether the secondary should be notified about the zone `apex`.
     pub(crate) fn covers(&self, apex: &Name) -> bool {
         self.zones.iter().any(|zone| apex.is_within(zone))
     }

@@ -1,4 +1,5 @@
-//! Copies of zones that other servers have, kept up to date (RFC 1034 §4.3.5).
+//! Secondary zones: transfers zones from their primaries and keeps them up to date (RFC 1034
+//! §4.3.5).
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -41,68 +42,65 @@ use crate::problems;
 use crate::problems::RefreshError;
 use crate::schedule::RefreshSchedule;
 
-/// Copies of some zones from the same primaries.
+/// A set of secondary zones that are transferred from the same primaries.
 #[derive(Debug)]
 pub struct SecondaryZoneSet {
-    /// Where they come from.
     primaries: Vec<PrimaryServer>,
-    /// Where the last ones are kept.
+    /// The on-disk store of the zones, if one is configured.
     store: Option<ZoneStore>,
-    /// The zones, and what wakes the task of each.
+    /// The apex of each zone, with the signal that wakes its refresh task.
     zones: Vec<(Name, Notify)>,
-    /// What is served.
+    /// Publishes the zones that are currently served.
     zones_tx: watch::Sender<ZoneMap>,
-    /// What the copies of a later configuration start with.
+    /// The latest state of each zone, which the next configuration inherits on reload.
     snapshots: Mutex<BTreeMap<Name, SecondarySnapshot>>,
-    /// How many zones have neither a copy yet nor primaries that have failed.
+    /// The number of zones that are not loaded yet and whose first refresh has not failed.
     untried: AtomicUsize,
-    /// Whether there are none of these.
+    /// Becomes `true` when `untried` reaches zero.
     settled: watch::Sender<bool>,
-    /// What all copies share.
     shared: SecondaryShared,
 }
 
-/// What all copies of a process share.
+/// The concurrency limits and metrics that all secondary zones of a process share.
 #[derive(Clone, Debug)]
 pub struct SecondaryShared {
-    /// Transfers at a time.
+    /// The semaphore that limits concurrent zone transfers.
     pub transfer_permits: Arc<Semaphore>,
-    /// Questions for a SOA at a time.
+    /// The semaphore that limits concurrent SOA queries.
     pub query_permits: Arc<Semaphore>,
-    /// `portolan_transfers_total`: zone, direction, kind, result.
+    /// The counter `portolan_transfers_total`, with the labels zone, direction, kind and result.
     pub transfers: IntCounterVec,
-    /// `portolan_notifies_total`: direction, result.
+    /// The counter `portolan_notifies_total`, with the labels direction and result.
     pub notifies: IntCounterVec,
-    /// When copies expire.
+    /// The gauge of the zones' expiry times.
     pub expires: ExpiryMetrics,
 }
 
-/// A copy as a reload passes it on to a changed directive.
+/// The state of a secondary zone that a reload passes on to a changed directive.
 #[derive(Clone, Debug)]
 pub struct SecondarySnapshot {
     zone: Arc<Zone>,
     expires: Instant,
-    /// The primaries of the directive under which it was last confirmed.
+    /// The primaries of the directive under which the zone was last confirmed.
     primaries: Vec<PrimaryServer>,
 }
 
-/// One copy at work.
+/// The state of the task that keeps one secondary zone up to date.
 struct RefreshTask<'c> {
-    /// The others, and what they share.
+    /// The set that the zone belongs to.
     set: &'c SecondaryZoneSet,
-    /// The apex.
     apex: &'c Name,
-    /// The zone, if it ever came.
+    /// The last version that was loaded, even if it has expired.
     zone: Option<Arc<Zone>>,
-    /// Whether the store lacks it, and has an older one or none.
+    /// Whether the store lacks this version of the zone.
     is_unsaved: bool,
-    /// Whether it came from other primaries, whose serials say nothing about the current ones.
+    /// Whether the zone came from other primaries, so that its serial cannot be compared with those
+    /// of the current ones.
     is_foreign: bool,
-    /// When to do what.
     schedule: RefreshSchedule,
-    /// Shows when it expires.
+    /// The zone's series of the expiry gauge.
     expiry_gauge: ExpiryGauge,
-    /// Why the last refresh failed, if it did.
+    /// The error of the last refresh, if it failed.
     error: Option<RefreshError>,
     reporter: ProblemReporter,
 }
@@ -112,24 +110,22 @@ type PrimarySerial<'p> = (u32, usize, &'p PrimaryServer);
 
 /// The result of a refresh for which at least one primary worked.
 struct RefreshOutcome {
-    /// The new version; `None` if the copy is as new as any.
+    /// The new version, or `None` if the local zone is up to date.
     zone: Option<Zone>,
-    /// What the other primaries did wrong.
+    /// The errors of the primaries that failed.
     others: Option<RefreshError>,
 }
 
-// === impl Copies ===
-
 impl SecondaryZoneSet {
-    /// Transfers at a time.
+    /// The maximum number of concurrent zone transfers.
     pub const MAX_CONCURRENT_TRANSFERS: usize = 8;
 
-    /// Questions for a SOA at a time: a primary of hundreds of zones is not asked for all at
-    /// once.
+    /// The maximum number of concurrent SOA queries, so that a primary with hundreds of zones is
+    /// not queried for all of them at once.
     pub const MAX_CONCURRENT_QUERIES: usize = 16;
 
-    /// Creates the copies of these zones, without any query yet. `previous` returns the copy that a
-    /// zone had before a reload, which is served at once.
+    /// Creates the set without sending any query. `previous` returns the state that a zone had
+    /// before a reload, which is served immediately.
     pub fn new(
         zones: Vec<Name>,
         primaries: Vec<PrimaryServer>,
@@ -160,22 +156,23 @@ impl SecondaryZoneSet {
         }
     }
 
-    /// The zones as they are at any time.
+    /// Returns a receiver for the zones that are currently served.
     pub fn zones(&self) -> watch::Receiver<ZoneMap> {
         self.zones_tx.subscribe()
     }
 
-    /// Whether there is a copy of each zone, or the first attempt to get one has failed.
+    /// Returns a receiver that becomes `true` once every zone is loaded or has failed its first
+    /// refresh.
     pub fn settled(&self) -> watch::Receiver<bool> {
         self.settled.subscribe()
     }
 
-    /// How many zones there are.
+    /// Returns the number of zones.
     pub fn count(&self) -> usize {
         self.zones.len()
     }
 
-    /// Returns the copy of a zone, unless it has expired.
+    /// Returns the current state of a zone, or `None` if it is not loaded or has expired.
     pub fn snapshot(&self, apex: &Name) -> Option<SecondarySnapshot> {
         let snapshot = self.snapshots().get(apex).cloned();
         snapshot.filter(|it| now() < it.expires)
@@ -190,7 +187,7 @@ impl SecondaryZoneSet {
         let zone = self.zones.iter().find(|(own, _)| own == apex);
         let zone = zone.filter(|_| self.primaries.iter().any(is_primary));
         if let Some((_, wake)) = zone {
-            // One that comes while the primaries are asked is kept for afterwards.
+            // A NOTIFY that arrives during a refresh is remembered and triggers another one.
             wake.notify_one();
         }
         let result = if zone.is_some() { "ok" } else { "refused" };
@@ -199,7 +196,7 @@ impl SecondaryZoneSet {
         zone.is_some()
     }
 
-    /// Keeps one of the zones up to date, for ever.
+    /// Keeps the zone at `index` up to date. Runs until the future is dropped.
     pub async fn run_zone(self: Arc<Self>, index: usize) {
         let Some((apex, wake)) = self.zones.get(index) else {
             return;
@@ -233,8 +230,8 @@ impl SecondaryZoneSet {
                 biased;
                 () = sleep_until_or_forever(expires) => {
                     task.expire();
-                    // A primary with a lower serial can replace the copy now. An unconditional query
-                    // would never pause for a zone whose EXPIRE is zero.
+                    // A primary with a lower serial can replace the zone now. An unconditional
+                    // query would never pause for a zone whose EXPIRE is zero.
                     if task.error.as_ref().is_some_and(|it| it.is_lower_serial) {
                         task.refresh(None).await;
                     }
@@ -255,19 +252,15 @@ impl SecondaryZoneSet {
     }
 }
 
-// === impl CopySnapshot ===
-
 impl SecondarySnapshot {
-    /// Returns whether one of `primaries`, with the same key, was a source of the copy.
+    /// Returns whether one of `primaries`, with the same key, was a source of the zone.
     pub fn is_from(&self, primaries: &[PrimaryServer]) -> bool {
         self.primaries.iter().any(|it| primaries.contains(it))
     }
 }
 
-// === impl Upkeep ===
-
 impl<'c> RefreshTask<'c> {
-    /// Takes the copy of the previous configuration, which is already served.
+    /// Takes over the zone from the previous configuration. It is already being served.
     fn inherit(&mut self, snapshot: SecondarySnapshot) {
         let now = now();
         self.schedule = RefreshSchedule::until(snapshot.expires, now);
@@ -278,7 +271,7 @@ impl<'c> RefreshTask<'c> {
         self.zone = Some(snapshot.zone);
     }
 
-    /// Takes the copy that was stored, if there is one.
+    /// Loads the zone from the store, if it is there, and serves it unless it has expired.
     async fn load_stored(&mut self) {
         let Some(store) = self.set.store.clone() else {
             return;
@@ -288,12 +281,12 @@ impl<'c> RefreshTask<'c> {
         match loaded {
             Ok(Ok(Some(stored))) => {
                 let times = stored.zone.soa();
-                // A clock that was set back makes no copy younger than it is.
+                // If the clock was set back, the age is zero rather than negative.
                 let age = unix_seconds().saturating_sub(stored.confirmed);
                 self.schedule = RefreshSchedule::resumed(&times, Duration::from_secs(age), now());
                 self.set_expiry_gauge(u64::from(times.expire).saturating_sub(age));
                 if age >= u64::from(times.expire) {
-                    // What is new is asked for all the same.
+                    // Keep the expired zone as the base for an incremental transfer.
                     self.zone = Some(Arc::new(stored.zone));
                     return self.expire();
                 }
@@ -314,7 +307,8 @@ impl<'c> RefreshTask<'c> {
         }
     }
 
-    /// Asks the primaries, and takes what is new. The copy may expire meanwhile.
+    /// Queries the primaries and applies any newer version. Withdraws the zone if `expires` passes
+    /// in the meantime.
     async fn refresh(&mut self, expires: Option<Instant>) {
         let result = {
             let mut fetching = std::pin::pin!(self.fetch_newer());
@@ -354,7 +348,7 @@ impl<'c> RefreshTask<'c> {
             }
             None => {
                 self.confirmed(&self.times().unwrap_or_default());
-                // It may have expired.
+                // Resume serving a zone that had expired.
                 if let Some(zone) = self.zone.clone().filter(|_| !self.is_served()) {
                     self.serve(zone);
                 }
@@ -410,25 +404,26 @@ impl<'c> RefreshTask<'c> {
         self.set.zones_tx.borrow().zone(self.apex).is_some()
     }
 
-    /// A primary has confirmed a copy with these times.
+    /// Restarts the refresh and expiry timers after a primary has confirmed the zone.
     fn confirmed(&mut self, times: &SoaTimes) {
         self.schedule.confirmed(times, now());
         self.set_expiry_gauge(u64::from(times.expire));
     }
 
-    /// Shows when the copy expires, in seconds from now.
+    /// Sets the expiry gauge to `left` seconds from now.
     fn set_expiry_gauge(&self, left: u64) {
         self.expiry_gauge.set(unix_seconds() + left);
     }
 
-    /// Queries all primaries. Returns their serials, the highest first, and why others failed.
+    /// Queries all primaries. Returns their serials, highest first, and the errors of those that
+    /// failed.
     async fn query_serials(&self) -> (Vec<PrimarySerial<'c>>, Option<RefreshError>) {
         let mut queries = tokio::task::JoinSet::new();
         for (index, primary) in self.set.primaries.iter().enumerate() {
             let (primary, apex) = (primary.clone(), self.apex.clone());
             let query_permits = Arc::clone(&self.set.shared.query_permits);
             queries.spawn(async move {
-                // It is never closed.
+                // The semaphore is never closed.
                 let _permit = query_permits.acquire().await;
                 (index, primary.serial(&apex).await)
             });
@@ -454,7 +449,7 @@ impl<'c> RefreshTask<'c> {
         (serials, RefreshError::from_failures(&failures))
     }
 
-    /// Looks whether a primary has something newer: of several the highest serial counts.
+    /// Checks the primaries for a newer version and transfers it, trying the highest serial first.
     async fn fetch_newer(&self) -> Result<RefreshOutcome, RefreshError> {
         let (mut serials, failures) = self.query_serials().await;
         if let Some(error) = failures.clone().filter(|_| serials.is_empty()) {
@@ -471,7 +466,7 @@ impl<'c> RefreshTask<'c> {
                 let error = RefreshError::serial_went_back(primary.server, *serial, own);
                 return Err(error.after(failures));
             } else {
-                // RFC 1034 §4.3.5: an expired copy is discarded, so any serial replaces it.
+                // RFC 1034 §4.3.5: an expired zone is discarded, so any serial replaces it.
                 base = None;
             }
         }
@@ -494,14 +489,14 @@ impl<'c> RefreshTask<'c> {
         }
     }
 
-    /// Has a primary send the zone: what is new, or if that is of no use all of it.
+    /// Transfers the zone from `primary`. Tries IXFR if there is a `base`, and falls back to AXFR.
     async fn transfer(
         &self,
         primary: &PrimaryServer,
         serial: u32,
         base: Option<&Arc<Zone>>,
     ) -> Result<Zone, PrimaryError> {
-        // It is never closed.
+        // The semaphore is never closed.
         let _permit = self.set.shared.transfer_permits.acquire().await;
         if let Some(base) = base {
             let changes = primary.transfer(self.apex, Some(Arc::clone(base))).await;
@@ -520,7 +515,7 @@ impl<'c> RefreshTask<'c> {
             .ok_or(PrimaryError::Transfer(TransferError::BaseMismatch))
     }
 
-    /// The zone that has come, if there is one.
+    /// Logs and counts a completed transfer and returns its zone, or `None` if it produced none.
     fn accept_transfer(&self, progress: TransferProgress, primary: &PrimaryServer) -> Option<Zone> {
         let (zone, kind) = match progress {
             TransferProgress::Full(loaded) => {
@@ -540,18 +535,15 @@ impl<'c> RefreshTask<'c> {
         Some(zone)
     }
 
-    /// Counts a transfer.
     fn count_transfer(&self, kind: &str, result: &str) {
         let labels = [&self.apex.to_string(), "in", kind, result];
         self.set.shared.transfers.with_label_values(&labels).inc();
     }
 
-    /// The times of the copy.
     fn times(&self) -> Option<SoaTimes> {
         self.zone.as_ref().map(|zone| zone.soa())
     }
 
-    /// Serves a zone.
     fn serve(&mut self, zone: Arc<Zone>) {
         let served = Arc::clone(&zone);
         self.set
@@ -560,13 +552,13 @@ impl<'c> RefreshTask<'c> {
         self.zone = Some(zone);
     }
 
-    /// No primary has confirmed the copy for too long.
+    /// Withdraws the zone and stops its expiry timer.
     fn expire(&mut self) {
         self.withdraw();
         self.schedule.expired();
     }
 
-    /// Serves the copy no more.
+    /// Stops serving the zone and reports it as expired.
     fn withdraw(&self) {
         self.reporter.replace(problems::ZONE_STALE, None);
         let problem = problems::zone_expired(self.apex, self.error.as_ref());
@@ -579,8 +571,8 @@ impl<'c> RefreshTask<'c> {
             .send_modify(|zones| zones.insert(self.apex.clone(), Err(Unavailable::Expired)));
     }
 
-    /// Notes in the store, if there is one, that the copy is confirmed. It is saved first where
-    /// the store lacks it: an older one must not pass for confirmed.
+    /// Records the confirmation time in the store, if there is one. An unsaved zone is written in
+    /// full, so that an older stored version is never marked as confirmed.
     async fn store(&mut self) {
         let (Some(store), Some(zone)) = (self.set.store.clone(), self.zone.clone()) else {
             return;
@@ -603,7 +595,7 @@ impl<'c> RefreshTask<'c> {
     }
 }
 
-/// Waits until a time; for ever if there is none.
+/// Sleeps until `time`, or forever if it is `None`.
 async fn sleep_until_or_forever(time: Option<Instant>) {
     match time {
         Some(time) => sleep_until(time).await,
@@ -611,5 +603,5 @@ async fn sleep_until_or_forever(time: Option<Instant>) {
     }
 }
 
-/// How long the first transfer may take before the missing zone is a problem.
+/// The time that the first transfer may take before the missing zone is reported as a problem.
 const FIRST_TRANSFER_GRACE: Duration = Duration::from_secs(2);

@@ -1,4 +1,5 @@
-//! The last copies of zones on disk. docs/reference/directives/secondary.md has the format.
+//! Stores secondary zones on disk. The format is described in
+//! docs/reference/directives/secondary.md.
 
 use std::fs;
 use std::fs::File;
@@ -18,57 +19,52 @@ use portolan_zone::MAX_OCTETS;
 use portolan_zone::ParseError;
 use portolan_zone::Zone;
 
-/// A directory of copies.
+/// A directory in which the latest version of each secondary zone is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneStore {
-    /// The directory.
     directory: PathBuf,
 }
 
-/// A copy as it was stored.
+/// A secondary zone as loaded from the store.
 #[derive(Debug)]
 pub(crate) struct StoredZone {
-    /// The zone.
     pub(crate) zone: Zone,
-    /// When a primary confirmed it last, in seconds since 1970.
+    /// The time at which a primary last confirmed the zone, in Unix seconds.
     pub(crate) confirmed: u64,
 }
 
-/// Why a copy cannot be read.
+/// The reason why a stored zone cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StoreError {
-    /// The system says no.
+    /// The file cannot be read.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// It is none, or one of a later version.
+    /// The file is not a stored zone, or has a later format version.
     #[error(
         "the file is not a zone copy in format version {VERSION}: remove it, or run the release \
          that wrote it"
     )]
     UnknownFormat,
-    /// Records are missing.
+    /// The file is truncated.
     #[error("the file is truncated: remove it")]
     Incomplete,
-    /// A record is wrong.
+    /// The file contains an invalid record.
     #[error("{0}")]
     Parse(#[from] ParseError),
 }
 
-// === impl Store ===
-
 impl ZoneStore {
-    /// The copies in a directory.
+    /// Creates a store in `directory`, without accessing it.
     pub fn new(directory: PathBuf) -> Self {
         Self { directory }
     }
 
-    /// The file of a zone.
+    /// Returns the path of the file for the zone `apex`.
     pub(crate) fn path(&self, apex: &Name) -> PathBuf {
         self.directory.join(format!("{}.zone", file_name(apex)))
     }
 
-    /// Keeps a copy in the place of the one before. Either of them is there whole, whatever
-    /// happens.
+    /// Atomically replaces the stored version of a zone.
     pub(crate) fn save(&self, zone: &Zone, confirmed: u64) -> io::Result<()> {
         let path = self.path(zone.apex());
         fs::create_dir_all(&self.directory)?;
@@ -76,21 +72,21 @@ impl ZoneStore {
             write(temporary, zone, confirmed, MAX_BYTES)?;
             fs::rename(temporary, &path)
         })?;
-        // The new name has to last as well.
+        // Sync the directory, so that the rename is durable too.
         File::open(&self.directory)?.sync_all()
     }
 
-    /// Notes that a primary has confirmed a copy.
+    /// Overwrites the confirmation time in the file of a stored zone.
     pub(crate) fn confirm(&self, apex: &Name, confirmed: u64) -> io::Result<()> {
         let file = File::options().write(true).open(self.path(apex))?;
         let at = VERSION_PREFIX.len() + VERSION.to_string().len() + 1 + CONFIRMED_PREFIX.len();
         file.write_all_at(format!("{confirmed:020}").as_bytes(), at as u64)
     }
 
-    /// Reads the copy of a zone, if there is one.
+    /// Loads a stored zone, or returns `Ok(None)` if it has no file.
     pub(crate) fn load(&self, apex: &Name) -> Result<Option<StoredZone>, StoreError> {
         let path = self.path(apex);
-        // This removes what a crash has left behind.
+        // This removes any temporary file left by a crash.
         with_temporary_file(&path, |_| ());
         match portolan_text::file::read(&path, MAX_BYTES) {
             Ok(octets) => read(apex, &path, octets).map(Some),
@@ -113,8 +109,8 @@ fn with_temporary_file<T>(path: &Path, work: impl FnOnce(&Path) -> T) -> T {
     result
 }
 
-/// Writes a copy to a new file. One of more than `limit` bytes is an error, because it could not
-/// be read again.
+/// Writes a zone to a new file. Exceeding `limit` bytes is an error, because the file could not be
+/// loaded again.
 fn write(path: &Path, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()> {
     let mut out = BufWriter::new(File::create_new(path)?);
     write!(
@@ -131,7 +127,7 @@ fn write(path: &Path, zone: &Zone, confirmed: u64, limit: u64) -> io::Result<()>
     file.sync_all()
 }
 
-/// Reads a copy.
+/// Parses the contents of a stored zone's file and checks that it is complete.
 fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreError> {
     let ((confirmed, records), record_lines) = {
         let mut lines = octets.split(|octet| *octet == b'\n');
@@ -145,7 +141,7 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreEr
         let header = confirmed.zip(records).ok_or(StoreError::Incomplete)?;
         (header, lines.filter(|line| !line.is_empty()).count())
     };
-    // The count of records detects a cut between two lines, and this one within a line.
+    // The record count detects truncation between lines; this check detects it within a line.
     if !octets.ends_with(b"\n") {
         return Err(StoreError::Incomplete);
     }
@@ -156,7 +152,7 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreEr
     let LoadedZone { zone, warnings, .. } = Zone::read(apex, source, &mut |_, _| {
         Err("a stored copy cannot include other files".to_owned())
     })?;
-    // An earlier release may have stored a record that is now left out with a warning.
+    // An earlier release may have stored a record that this one skips with a warning.
     let has_all_lines = !warnings.is_empty() && record_lines as u64 == records;
     if zone.record_count() as u64 != records && !has_all_lines {
         return Err(StoreError::Incomplete);
@@ -164,8 +160,8 @@ fn read(apex: &Name, path: &Path, octets: Vec<u8>) -> Result<StoredZone, StoreEr
     Ok(StoredZone { zone, confirmed })
 }
 
-/// The name of a zone as one of a file: octets that are no letter, digit, hyphen or
-/// underscore are written as `%` and two digits, and the root as `%2e`.
+/// Converts a zone's name to a file name. Octets other than letters, digits, hyphens and
+/// underscores are percent-encoded, and the root is `%2e`.
 fn file_name(apex: &Name) -> String {
     let label = |label: &[u8]| -> String {
         let octets = label.iter().map(|octet| match octet {
@@ -181,19 +177,19 @@ fn file_name(apex: &Name) -> String {
     }
 }
 
-/// The size limit of a copy, which is that of any zone file.
+/// The size limit of a stored zone, which is that of any zone file.
 const MAX_BYTES: u64 = MAX_OCTETS as u64;
 
-/// The version of the format that is written. Older ones are read for ever.
+/// The format version that is written. All older versions must remain readable.
 const VERSION: u64 = 1;
 
-/// What a copy begins with.
+/// The start of the first line, followed by the format version.
 const VERSION_PREFIX: &str = "; portolan zone copy, version ";
 
-/// What stands before the time at which a primary confirmed it, which has 20 digits.
+/// The start of the line with the confirmation time, which has 20 digits.
 const CONFIRMED_PREFIX: &str = "; confirmed ";
 
-/// What stands before the number of records.
+/// The start of the line with the number of records.
 const RECORDS_PREFIX: &str = "; records ";
 
 #[cfg(any(test, fuzzing))]

@@ -1,11 +1,12 @@
-//! Which addresses may be the public one.
+//! Validation of candidates for the public address.
 
 use std::net::{IpAddr, Ipv6Addr};
 
 use portolan_proto::{is_global, is_shared};
 use portolan_target::{InterfaceAddress, PublicAddresses, WanSettings};
 
-/// What is made of the address that a server has seen, or why it is refused.
+/// Validates the address that a server observed. Returns the address to use, after IPv6
+/// adjustments, or the reason for rejecting it.
 pub(crate) fn accept(
     seen: IpAddr,
     settings: &WanSettings,
@@ -39,7 +40,7 @@ pub(crate) fn accept(
     }
 }
 
-/// Whether the interface of the default route has such an address.
+/// Returns whether the interface of the default route has a carrier-grade NAT address (RFC 6598).
 fn is_behind_carrier(host: &[InterfaceAddress]) -> bool {
     let routed = host.iter().find(|it| it.is_routed && it.address.is_ipv4());
     let mut same_interface = host
@@ -48,7 +49,8 @@ fn is_behind_carrier(host: &[InterfaceAddress]) -> bool {
     same_interface.any(|it| matches!(it.address, IpAddr::V4(v4) if is_shared(v4)))
 }
 
-/// The address itself, or the stable one of its prefix if it is not to stay (RFC 8981).
+/// Returns `seen`, or a stable address in the same /64 if `seen` is temporary or deprecated (RFC
+/// 8981). Returns `None` if there is no such address.
 fn stable(seen: Ipv6Addr, host: &[InterfaceAddress]) -> Option<Ipv6Addr> {
     if !host.iter().any(|it| it.address == seen && !it.is_stable) {
         return Some(seen);
@@ -100,7 +102,7 @@ mod tests {
         assert_eq!(accepted("3001::77", &host), None);
     }
 
-    /// What is taken on a host whose default route is on `eth0`.
+    /// Returns the accepted address on a host whose default route uses `eth0`.
     fn accepted(seen: &str, host: &[(&str, &str, bool)]) -> Option<String> {
         let host = host
             .iter()

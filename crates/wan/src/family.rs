@@ -1,45 +1,43 @@
-//! From the answers of rounds to the public address of one family.
+//! Derivation of one family's public address from the results of lookup rounds.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-/// What is known of the public address of one family.
+/// The discovery state of the public IPv4 or IPv6 address.
 #[derive(Clone, Debug, Default)]
 pub struct WanFamilyState {
-    /// The address.
+    /// The current public address, if known.
     pub address: Option<IpAddr>,
-    /// Since when it is that.
+    /// The time at which the current address was adopted.
     pub since: Option<SystemTime>,
-    /// When the last round ended.
+    /// The time at which the last round ended.
     pub last_round: Option<SystemTime>,
-    /// What each server said then.
+    /// Each server's result in the last round.
     pub answers: Vec<WanLookupResult>,
-    /// Whether enough of them agreed.
+    /// Whether enough servers agreed in the last round.
     pub has_quorum: bool,
-    /// Another address, and when a round may confirm it.
+    /// A new address that awaits confirmation, and the earliest time for confirming it.
     pub(crate) candidate: Option<(IpAddr, Instant)>,
 }
 
-/// What a server said.
+/// The result of querying one server for the public address.
 #[derive(Clone, Debug)]
 pub struct WanLookupResult {
-    /// The server.
+    /// The server's display name.
     pub server: String,
-    /// The address, or why there is none.
+    /// The reported address, or an error message.
     pub address: Result<IpAddr, String>,
-    /// How long it took.
+    /// The duration of the lookup.
     pub took: Duration,
 }
 
-/// How long a new address has to last.
+/// The time that a new address must persist before it is adopted.
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(10);
 
-// === impl Family ===
-
 impl WanFamilyState {
-    /// Takes the answers of a round that `began` then. Says whether the address is another.
+    /// Records the results of a round that started at `began`. Returns whether the address changed.
     pub(crate) fn record_round(
         &mut self,
         answers: Vec<WanLookupResult>,
@@ -63,13 +61,14 @@ impl WanFamilyState {
         is_adopted
     }
 
-    /// The address that a quorum has given, and that a later round has to confirm.
+    /// Returns the new address that a quorum has reported and that a later round must confirm.
     pub fn pending(&self) -> Option<IpAddr> {
         self.candidate.map(|(address, _)| address)
     }
 
-    /// Whether the last round should have had a quorum and had none. Many hosts have one family
-    /// only: that no server is reached over the `other` one is no fault.
+    /// Returns whether the last round unexpectedly had no quorum. Many hosts have only one family,
+    /// so unreachable servers are not an error if this family never had an address and the `other`
+    /// one has.
     pub fn lacks_quorum(&self, other: &Self) -> bool {
         let is_seen = |it: &WanLookupResult| {
             it.address
@@ -83,10 +82,10 @@ impl WanFamilyState {
     }
 }
 
-/// What is said of an address that a server has seen, and that is not taken.
+/// The phrase in error messages for a reported address that was rejected.
 pub(crate) const REFUSED: &str = "is refused";
 
-/// The address that enough servers give, and more than any other.
+/// Returns the address that reaches the quorum and has more votes than any other.
 fn agreed(answers: &[WanLookupResult], quorum: Option<usize>) -> Option<IpAddr> {
     let given = || {
         answers

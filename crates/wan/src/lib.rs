@@ -1,8 +1,8 @@
-//! The public address: what servers on the Internet see of this host.
+//! Discovery of this host's public address, as seen by servers on the Internet.
 //!
-//! In each round [`Wan`] asks all servers that are configured, over IPv4 and IPv6 apart. An
-//! answer has to be an address that others can reach, a quorum has to give it, and a change has
-//! to be seen twice. Nobody else is ever contacted.
+//! In each round, [`WanMonitor`] queries all configured servers, separately over IPv4 and IPv6. An
+//! address is adopted only if it is globally reachable and a quorum reports it, and a change must
+//! be seen twice. Only configured servers are ever contacted.
 
 #![forbid(unsafe_code)]
 

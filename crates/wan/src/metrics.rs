@@ -1,4 +1,4 @@
-//! What is counted of the public address, mostly by the names that esddns has.
+//! Prometheus metrics for the public address, mostly with the names that esddns uses.
 
 use std::time::UNIX_EPOCH;
 
@@ -7,7 +7,7 @@ use prometheus::{
     HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
 };
 
-/// The families of metrics.
+/// The Prometheus metrics for public address discovery and record updates.
 pub(crate) struct WanMetrics {
     /// `esddns_dns_updates_total`
     pub(crate) updates: IntCounterVec,
@@ -29,10 +29,7 @@ pub(crate) struct WanMetrics {
     pub(crate) success: IntGaugeVec,
 }
 
-// === impl Metrics ===
-
 impl WanMetrics {
-    /// Registers the families.
     pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let gauge = |name: &str, help: &str, label| {
             add(registry, IntGaugeVec::new(Opts::new(name, help), &[label])?)
@@ -93,7 +90,7 @@ impl WanMetrics {
     }
 }
 
-/// Seconds of Unix time.
+/// Returns the current Unix time in seconds.
 pub(crate) fn timestamp() -> i64 {
     UNIX_EPOCH
         .elapsed()
@@ -102,7 +99,7 @@ pub(crate) fn timestamp() -> i64 {
         .cast_signed()
 }
 
-/// Registers a family.
+/// Registers a metric family and returns it.
 fn add<T: Collector + Clone + 'static>(registry: &Registry, family: T) -> prometheus::Result<T> {
     registry.register(Box::new(family.clone()))?;
     Ok(family)

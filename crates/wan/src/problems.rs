@@ -1,4 +1,4 @@
-//! The problem that the public address cannot be found.
+//! The problem that is reported when the public address cannot be found.
 
 use portolan_problems::{Problem, ProblemKind};
 

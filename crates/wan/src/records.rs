@@ -1,4 +1,4 @@
-//! Whether the records that point to the public address have followed it.
+//! Tracking of whether the records that point to the public address are up to date.
 
 use std::collections::BTreeMap;
 
@@ -7,33 +7,31 @@ use tokio::time::Instant;
 
 use crate::metrics::{WanMetrics, timestamp};
 
-/// The records that point to the public address.
+/// The sync state of all local and published records that point to the public address.
 #[derive(Default)]
 pub(crate) struct RecordSyncTracker {
-    /// The records by who keeps them: this server, or a publisher in a zone.
+    /// The records by holder: this server, or a publisher in a zone.
     holders: BTreeMap<String, Vec<PublicRecord>>,
-    /// By name and type, since when a record is behind somewhere.
+    /// For each name and type, the time since which the record is out of sync at some holder.
     stale_since: BTreeMap<(String, &'static str), Option<Instant>>,
     /// The names that are configured to follow the address. Others may have it by chance.
     pub(crate) preferred: Vec<String>,
 }
 
-/// The keeper of the records that this server answers with.
+/// The holder key for the records that this server answers with.
 const LOCAL: &str = "";
 
-/// So many records of each keeper are followed: each has series of its own.
+/// Maximum number of tracked records per holder, because each has its own metric series.
 const MAX_RECORDS: usize = 100;
 
-/// The states that count as failures, and their `error_type`.
+/// The states that are counted as failures, with their `error_type` label.
 const FAILURES: [(RecordSyncState, &str); 2] = [
     (RecordSyncState::Failed, "provider"),
     (RecordSyncState::Refused, "refused"),
 ];
 
-// === impl Records ===
-
 impl RecordSyncTracker {
-    /// Takes all records of a keeper, and counts their updates and failures.
+    /// Replaces all records of a holder, and counts their updates and failures.
     pub(crate) fn replace(
         &mut self,
         holder: &str,
@@ -58,8 +56,8 @@ impl RecordSyncTracker {
         self.holders.retain(|_, records| !records.is_empty());
     }
 
-    /// Returns whether a record of this server has another address than before. The change of a
-    /// published record is counted when its publisher writes it.
+    /// Returns whether the address of a local record has changed. A change of a published record is
+    /// counted when its publisher writes it.
     fn is_local_update(&self, record: &PublicRecord) -> bool {
         let is_same_set = |other: &&PublicRecord| {
             other.name == record.name && other.address.is_ipv4() == record.address.is_ipv4()
@@ -90,7 +88,7 @@ impl RecordSyncTracker {
         metrics.updated.with_label_values(&[name]).set(timestamp());
     }
 
-    /// Compares the records with the address, and notes since when each differs from it.
+    /// Compares the records with the public address, and updates the time since which each differs.
     pub(crate) fn compare(&mut self, public: &PublicAddresses, metrics: &WanMetrics, now: Instant) {
         let before = std::mem::take(&mut self.stale_since);
         for record in self.holders.values().flatten() {
@@ -122,8 +120,8 @@ impl RecordSyncTracker {
         }
     }
 
-    /// The first A record, by preference and fewest labels, and whether it is in sync everywhere.
-    /// What a publisher says of it comes before what is answered here.
+    /// Returns the primary A record (preferred names first, then fewest labels) and whether it is
+    /// in sync everywhere. A publisher's record takes precedence over the local one.
     pub(crate) fn first(&self) -> Option<(PublicRecord, bool)> {
         let records = self
             .holders
@@ -141,7 +139,7 @@ impl RecordSyncTracker {
         ))
     }
 
-    /// Since when each record of a name is behind.
+    /// Iterates over the out-of-sync times of a name's A and AAAA records; `None` means in sync.
     fn stale_times(&self, name: &str) -> impl Iterator<Item = Option<Instant>> {
         ["A", "AAAA"]
             .into_iter()
@@ -162,7 +160,7 @@ impl RecordSyncTracker {
     }
 }
 
-/// Name and type of a record, as its series have them.
+/// Returns a record's name and type as metric labels.
 fn labels(record: &PublicRecord) -> (String, &'static str) {
     let name = record.name.to_string().trim_end_matches('.').to_owned();
     (

@@ -1,4 +1,4 @@
-//! One round of questions.
+//! One round of public address lookups across all configured servers.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -16,10 +16,11 @@ use crate::accept::accept;
 use crate::family::{REFUSED, WanLookupResult};
 use crate::stun;
 
-/// Most octets of a body.
+/// Maximum size of an HTTP response body in bytes.
 const MAX_BODY: usize = 1_024;
 
-/// Asks all servers at once over one family. Those that lack it are left out.
+/// Queries all servers concurrently over one address family. Servers without an address of that
+/// family are omitted.
 pub(crate) async fn query_all(
     settings: &WanSettings,
     host: &[InterfaceAddress],
@@ -64,11 +65,11 @@ pub(crate) async fn query_all(
     answers.into_iter().flatten().collect()
 }
 
-/// What a server sees; `None` if it has no address of the family.
+/// Queries one server for our address. Returns `None` if the server has no address of the family.
 async fn query_server(server: &WanServer, is_v6: bool) -> io::Result<Option<IpAddr>> {
     let found = lookup_host((server.host.as_str(), server.port)).await?;
     let found: Vec<SocketAddr> = found.filter(|it| it.is_ipv6() == is_v6).collect();
-    // One address that is dead must not silence the server for good.
+    // Choose at random, so that one dead address does not make the server fail every round.
     let Some(&address) = found.get(usize::from(rand::random::<u16>()) % found.len().max(1)) else {
         return Ok(None);
     };
@@ -79,7 +80,6 @@ async fn query_server(server: &WanServer, is_v6: bool) -> io::Result<Option<IpAd
     }))
 }
 
-/// Asks over HTTP.
 async fn over_http(server: &WanServer, address: SocketAddr) -> io::Result<IpAddr> {
     let get = GetRequest {
         host: &server.host,
@@ -99,8 +99,8 @@ async fn over_http(server: &WanServer, address: SocketAddr) -> io::Result<IpAddr
     }
 }
 
-/// The address that a whole body is, its JSON field `ip`, or its only line `ip=ADDRESS`. Digits
-/// are never searched for: an error page may have any.
+/// Parses a body that is a bare address, JSON with a field `ip`, or text with exactly one line
+/// `ip=ADDRESS`. The body is never searched for digits, because an error page may contain any.
 fn address_in(body: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(body)
         .ok()
@@ -115,7 +115,7 @@ fn address_in(body: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// The best address of an interface; `None` if it has none of the family.
+/// Returns the best address of an interface, or `None` if it has none of the family.
 fn interface_address(
     name: &str,
     host: &[InterfaceAddress],
@@ -137,7 +137,7 @@ fn interface_address(
     Ok(usable.min_by_key(|address| (!is_global(*address), *address)))
 }
 
-/// A server for people, without the query of its URL: that may hold a token.
+/// Formats a server for display, without the URL's query string, which may contain a token.
 fn display_name(server: &WanServer) -> String {
     let scheme = match server.protocol {
         WanProtocol::Stun => "stun ",

@@ -12,23 +12,22 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A request: type, length, the magic cookie and the transaction id (§5).
+/// An encoded STUN Binding request: type, length, magic cookie and transaction ID (RFC 8489 §5).
 struct BindingRequest([u8; HEADER_LEN]);
 
-/// Octets of a header.
 const HEADER_LEN: usize = 20;
 
-/// Most octets of a response that are read.
+/// Maximum number of octets read from a response.
 const MAX_MESSAGE: usize = 2_048;
 
-/// How long an answer is awaited after each datagram. The caller ends the last wait.
+/// The time to wait for a response after each attempt. The caller's timeout ends the last wait.
 const WAITS: [Duration; 3] = [
     Duration::from_millis(500),
     Duration::from_secs(1),
     Duration::MAX,
 ];
 
-/// Asks over UDP. The caller bounds the time.
+/// Queries a STUN server over UDP, with retransmissions. The caller must apply a timeout.
 pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
     let (request, socket) = (BindingRequest::new(), connect_udp(server).await?);
     for wait in WAITS {
@@ -49,7 +48,7 @@ pub(crate) async fn over_udp(server: SocketAddr) -> io::Result<IpAddr> {
     Err(io::ErrorKind::TimedOut.into())
 }
 
-/// Asks over TCP. The caller bounds the time.
+/// Queries a STUN server over TCP. The caller must apply a timeout.
 pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
     let (request, mut stream) = (BindingRequest::new(), TcpStream::connect(server).await?);
     stream.write_all(&request.0).await?;
@@ -62,17 +61,15 @@ pub(crate) async fn over_tcp(server: SocketAddr) -> io::Result<IpAddr> {
     Err(io::Error::other("no valid STUN response"))
 }
 
-// === impl Request ===
-
 impl BindingRequest {
-    /// One with an id that nobody can guess.
+    /// Creates a request with a random transaction ID.
     fn new() -> Self {
         let mut header: [u8; HEADER_LEN] = rand::random();
         header[..8].copy_from_slice(&[0x00, 0x01, 0x00, 0x00, 0x21, 0x12, 0xa4, 0x42]);
         Self(header)
     }
 
-    /// What a message says; `None` if it is no whole response to this request.
+    /// Parses a response. Returns `None` if the message is not a complete response to this request.
     fn read(&self, message: &[u8]) -> Option<io::Result<IpAddr>> {
         let ([t0, t1, l0, l1, id @ ..], rest) = message.split_first_chunk::<HEADER_LEN>()?;
         let attributes = rest.get(..u16::from_be_bytes([*l0, *l1]).into())?;
@@ -87,7 +84,8 @@ impl BindingRequest {
     }
 }
 
-/// The XOR-MAPPED-ADDRESS among attributes (§14.2). Routers rewrite MAPPED-ADDRESS.
+/// Finds and decodes XOR-MAPPED-ADDRESS (§14.2). The plain MAPPED-ADDRESS is ignored, because
+/// routers rewrite it.
 fn mapped(mut attributes: &[u8], mask: &[u8]) -> Option<IpAddr> {
     loop {
         let ([t0, t1, l0, l1], rest) = attributes.split_first_chunk::<4>()?;
@@ -120,7 +118,7 @@ mod tests {
         let other = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let serve = async {
             let mut request = BindingRequest::new();
-            // The first datagram is as good as lost.
+            // Ignore the first datagram, as if it were lost.
             server.recv_from(&mut request.0).await.unwrap();
             let (_, client) = server.recv_from(&mut request.0).await.unwrap();
             server
@@ -148,7 +146,8 @@ mod tests {
         assert!(request.read(&message).unwrap().is_err());
     }
 
-    /// An attribute of odd length, a MAPPED-ADDRESS, and 192.0.2.`last`.
+    /// Builds a response with an attribute of odd length, a MAPPED-ADDRESS, and 192.0.2.`last` as
+    /// XOR-MAPPED-ADDRESS.
     fn response(request: &BindingRequest, last: u8) -> Vec<u8> {
         [
             &[1, 1, 0, 32],

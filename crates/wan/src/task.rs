@@ -1,4 +1,4 @@
-//! The task that finds the public address, and what it knows.
+//! The task that discovers the public address, and its shared state.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -19,47 +19,44 @@ use crate::problems;
 use crate::records::RecordSyncTracker;
 use crate::round;
 
-/// The public address of the process, whatever the configuration in effect. Clones are the same.
+/// A handle to the process-wide discovery of the public address, which persists across reloads.
+/// Clones share their state.
 #[derive(Clone)]
 pub struct WanMonitor(Arc<WanMonitorInner>);
 
-/// What the clones share.
+/// The state shared by all handles of the public address monitor.
 struct WanMonitorInner {
-    /// What is known.
     state: Mutex<WanDiscoveryState>,
-    /// The addresses alone.
+    /// Publishes the current addresses to subscribers.
     public: watch::Sender<PublicAddresses>,
     /// Reads the addresses of this host.
     host: fn() -> Vec<InterfaceAddress>,
-    /// Takes the metrics.
     registry: Registry,
-    /// The metrics, once the address has been looked for.
+    /// The metrics, registered when discovery is first configured.
     metrics: OnceLock<WanMetrics>,
 }
 
-/// What is known.
+/// The mutable state of public address discovery.
 #[derive(Default)]
 struct WanDiscoveryState {
-    /// What the task is told, and what ends it.
+    /// The settings of the running task, and a guard that cancels it when dropped.
     task: Option<(WanSettings, DropGuard)>,
     /// IPv4 and IPv6.
     families: [WanFamilyState; 2],
-    /// The records that follow them.
+    /// The records that point to the public addresses.
     records: RecordSyncTracker,
     /// Reports the families without a quorum.
     reporter: ProblemReporter,
 }
 
-/// What the families are called.
+/// The names of the address families in logs and metrics.
 const FAMILY_NAMES: [&str; 2] = ["wan4", "wan6"];
 
-/// The first pause after a round that lacks a quorum. It doubles up to the interval.
+/// The first retry delay after a round without a quorum. It doubles up to the interval.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-// === impl Wan ===
-
 impl WanMonitor {
-    /// Asks nobody yet. `host` reads the addresses of this host.
+    /// Creates an idle monitor. `host` lists the addresses of this host's interfaces.
     pub fn new(host: fn() -> Vec<InterfaceAddress>, registry: &Registry) -> Self {
         Self(Arc::new(WanMonitorInner {
             state: Mutex::default(),
@@ -70,8 +67,8 @@ impl WanMonitor {
         }))
     }
 
-    /// Looks for the address in this way from now on; the one that is known stays meanwhile.
-    /// Without settings it is forgotten.
+    /// Restarts discovery if the settings have changed, keeping the known address meanwhile. `None`
+    /// stops discovery and forgets the address.
     pub fn configure(
         &self,
         settings: Option<&WanSettings>,
@@ -100,17 +97,18 @@ impl WanMonitor {
         }
     }
 
-    /// The addresses, as they change.
+    /// Subscribes to changes of the public addresses.
     pub fn public(&self) -> watch::Receiver<PublicAddresses> {
         self.0.public.subscribe()
     }
 
-    /// What is known of IPv4 and of IPv6.
+    /// Returns the discovery state of IPv4 and IPv6, in that order.
     pub fn families(&self) -> [WanFamilyState; 2] {
         self.lock().families.clone()
     }
 
-    /// Takes all records with the public address that somebody keeps.
+    /// Replaces the records with the public address that `holder` (this server or a publisher)
+    /// reports.
     pub fn update_records(&self, holder: &str, records: &[PublicRecord]) {
         if let Some(metrics) = self.0.metrics.get() {
             let mut state = self.lock();
@@ -120,19 +118,19 @@ impl WanMonitor {
         }
     }
 
-    /// These names, with their final dots, come before others as the first record.
+    /// Sets the names, with final dots, that `first_record` prefers.
     pub fn prefer(&self, names: Vec<String>) {
         self.lock().records.preferred = names;
     }
 
-    /// The first record that points to `wan4`, and whether it is in sync everywhere.
+    /// Returns the primary record that points to `wan4`, and whether it is in sync everywhere.
     pub fn first_record(&self) -> Option<(PublicRecord, bool)> {
         self.lock().records.first()
     }
 
-    /// Asks round after round.
+    /// Runs lookup rounds until the task is cancelled.
     async fn run(self, settings: WanSettings) {
-        // A round ends within the interval, even if a server is silent.
+        // Start early enough that a round ends within the interval even if a server times out.
         let usual = settings
             .interval
             .saturating_sub(settings.timeout)
@@ -158,7 +156,7 @@ impl WanMonitor {
         }
     }
 
-    /// Takes the answers of a round.
+    /// Records the results of a round, unless the settings have changed since it began.
     #[expect(clippy::disallowed_methods, reason = "people want to know when")]
     fn record_round(
         &self,
@@ -206,7 +204,7 @@ impl WanMonitor {
         self.announce(&mut state, settings.prefix);
     }
 
-    /// Tells the addresses, if they have changed.
+    /// Publishes the addresses to subscribers and metrics if they have changed.
     fn announce(&self, state: &mut WanDiscoveryState, prefix: u8) {
         let addresses = state.families.iter().filter_map(|it| it.address);
         let mut public = PublicAddresses {
@@ -236,20 +234,17 @@ impl WanMonitor {
         }
     }
 
-    /// The metrics, which are registered by this.
+    /// Returns the metrics, registering them on first use.
     fn metrics(&self) -> &WanMetrics {
         self.0.metrics.get_or_init(|| {
             WanMetrics::register(&self.0.registry).expect("a process has one public address")
         })
     }
 
-    /// What is known, locked.
     fn lock(&self) -> MutexGuard<'_, WanDiscoveryState> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
-
-// === impl State ===
 
 impl WanDiscoveryState {
     /// Raises or clears the problem of each family.
@@ -275,7 +270,7 @@ impl WanDiscoveryState {
     }
 }
 
-/// Whether each family lacks a quorum that it should have.
+/// Returns, for each family, whether it unexpectedly lacks a quorum.
 fn missing_quorums([v4, v6]: &[WanFamilyState; 2]) -> [bool; 2] {
     [v4.lacks_quorum(v6), v6.lacks_quorum(v4)]
 }

@@ -128,7 +128,7 @@ async fn loopback_seed_selects_the_loopback_address() {
     assert_eq!(found.reason, "the seed 127.0.0.1 is on this machine");
 }
 
-/// What a decision is made from, as it is easily written.
+/// The inputs of one address decision, written as string literals.
 #[derive(Clone, Copy)]
 struct AdvertiseCase {
     bind: &'static str,
@@ -168,7 +168,7 @@ impl AdvertiseCase {
     }
 }
 
-/// A machine with nothing.
+/// A machine without interfaces or routes.
 const CASE: AdvertiseCase = AdvertiseCase {
     bind: "0.0.0.0:7946",
     configured: None,

@@ -1,4 +1,4 @@
-//! What members and Joyride servers broadcast.
+//! The discovery datagram that members and Joyride servers broadcast.
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -6,40 +6,35 @@ use serde::Serialize;
 use crate::member::MAX_NAME;
 use crate::member::MemberId;
 
-/// A datagram of discovery.
+/// A discovery datagram, in Joyride's JSON format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct DiscoveryPacket {
-    /// [`MAGIC`].
+    /// Always [`MAGIC`].
     m: String,
     /// Name of the sender.
     n: String,
-    /// Port that the sender's members are joined at.
+    /// The sender's gossip port.
     p: u16,
-    /// Number that the sender drew at start, in hexadecimal; a Joyride server
-    /// has none.
+    /// The random number that the sender drew at start, in hexadecimal. Joyride servers omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     b: Option<String>,
 }
 
-/// Who a datagram is from.
+/// The sender of a discovery datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PacketSender {
-    /// A member.
     Member(MemberId),
     /// A Joyride server of that name.
     Joyride(String),
 }
 
-/// By this Joyride knows its own.
+/// The value by which Joyride recognizes discovery datagrams.
 const MAGIC: &str = "COREDNS-CLUSTER";
 
-/// Octets that a datagram has at most.
 pub(super) const MAX_PACKET_SIZE: usize = 512;
 
-// === impl Packet ===
-
 impl DiscoveryPacket {
-    /// What a member sends.
+    /// Creates the datagram that the member `me` broadcasts.
     pub(super) fn new(me: &MemberId, port: u16) -> Self {
         let boot = me
             .as_str()
@@ -53,9 +48,9 @@ impl DiscoveryPacket {
         }
     }
 
-    /// Reads what was sent, if it is what it should be.
+    /// Parses a datagram. Returns `None` if it is invalid.
     pub(super) fn parse(octets: &[u8]) -> Option<Self> {
-        // Most of what is none does not get any further.
+        // Reject most unrelated traffic before parsing JSON.
         if octets.len() > MAX_PACKET_SIZE || octets.first() != Some(&b'{') {
             return None;
         }
@@ -63,17 +58,16 @@ impl DiscoveryPacket {
         (packet.m == MAGIC && packet.p != 0).then_some(packet)
     }
 
-    /// The octets.
     pub(super) fn encode(&self) -> Vec<u8> {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// Port that the sender is joined at.
+    /// Returns the sender's gossip port.
     pub(super) fn port(&self) -> u16 {
         self.p
     }
 
-    /// Who it is from, if that can be.
+    /// Returns the sender, or `None` if its name or number is invalid.
     pub(super) fn sender(&self) -> Option<PacketSender> {
         let Some(boot) = &self.b else {
             let name = MemberId::new(&self.n, 0).name().to_owned();
@@ -84,7 +78,7 @@ impl DiscoveryPacket {
         fits.then(|| PacketSender::Member(MemberId::new(&self.n, number)))
     }
 
-    /// Whether both are from the same process.
+    /// Returns whether both packets come from the same process.
     pub(super) fn has_same_sender(&self, other: &Self) -> bool {
         self.b.is_some() && self.b == other.b
     }

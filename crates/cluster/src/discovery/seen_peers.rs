@@ -1,4 +1,4 @@
-//! Who of those that are heard is worth telling of.
+//! Rate-limits how often discovered peers are reported and answered.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -12,40 +12,34 @@ use super::DiscoveredPeer;
 use super::packet::DiscoveryPacket;
 use super::packet::PacketSender;
 
-/// Remembers who was told of.
+/// The recently discovered peers, used to rate-limit reports and replies.
 #[derive(Debug)]
 pub(super) struct SeenPeers {
-    /// What we send ourselves.
+    /// Our own datagram, for recognizing its echo.
     own: DiscoveryPacket,
-    /// Members by address, and when they were told of and answered.
     members: BTreeMap<SocketAddr, PeerTimes>,
-    /// Joyride servers that were told of.
+    /// The Joyride servers that were already reported.
     joyrides: BTreeSet<SocketAddr>,
 }
 
-/// When somebody was told of, and answered.
+/// The times at which a discovered member was last reported and answered.
 #[derive(Clone, Copy, Debug)]
 struct PeerTimes {
-    /// When it was told of.
     reported: Instant,
-    /// When it was answered.
     answered: Instant,
 }
 
-/// A member is told of so often at most.
+/// The minimum interval between two reports of the same member.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A member is answered so often at most: it hears of us every five seconds
-/// without.
+/// The minimum interval between two replies to the same member, which also receives our broadcast
+/// every five seconds.
 const REPLY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// So many of each kind are remembered.
+/// Maximum number of remembered members, and likewise of Joyride servers.
 const MAX_REMEMBERED: usize = 256;
 
-// === impl Ears ===
-
 impl SeenPeers {
-    /// Nobody was heard yet.
     pub(super) fn new(own: DiscoveryPacket) -> Self {
         Self {
             own,
@@ -54,8 +48,8 @@ impl SeenPeers {
         }
     }
 
-    /// Takes a datagram, and tells of its sender if that is due. Whether to
-    /// answer, if it is from a member at all.
+    /// Handles a datagram, and reports its sender if that is due. Returns whether to reply, or
+    /// `None` if the datagram is ignored or not from another member.
     pub(super) fn on_datagram(
         &mut self,
         octets: &[u8],
@@ -74,7 +68,7 @@ impl SeenPeers {
                         .try_send(DiscoveredPeer::Member { id, address })
                         .is_err()
                 {
-                    // It will be heard again.
+                    // The channel is full; the member's next broadcast reports it.
                     self.members.remove(&address);
                 }
                 Some(answer)
@@ -93,8 +87,8 @@ impl SeenPeers {
         }
     }
 
-    /// Whether to tell of a member, and whether to answer it. None if there are
-    /// more than can be.
+    /// Returns whether to report a member and whether to reply to it, or `None` if too many members
+    /// are remembered.
     fn note(&mut self, address: SocketAddr, now: Instant) -> Option<(bool, bool)> {
         let age = |at: Instant| now.saturating_duration_since(at);
         if let Some(times) = self.members.get_mut(&address) {

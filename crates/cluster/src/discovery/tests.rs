@@ -87,7 +87,7 @@ async fn new_member_is_answered_immediately() {
 #[tokio::test(start_paused = true)]
 async fn a_port_in_use_is_tried_again() {
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-    // Without SO_REUSEPORT, so that nobody else gets it.
+    // Without `SO_REUSEPORT`, so that no other socket can bind the port.
     let taken = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
     let port = taken.local_addr().unwrap().port();
     assert!(open(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port)).is_err());
@@ -114,7 +114,7 @@ async fn broadcasts_go_everywhere_but_to_bridges() {
     );
 }
 
-/// Discovery that stays on this host.
+/// Returns discovery options that broadcast only on loopback.
 fn plan(port: u16, me: &MemberId, joined_at: u16) -> DiscoveryOptions {
     DiscoveryOptions {
         listen: SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port),

@@ -1,7 +1,7 @@
-//! What memberlist has to tell.
+//! Receives the callbacks of memberlist.
 //!
-//! No method here ever waits: memberlist cancels a delegate that does half-way
-//! through, and calls some while it holds its lock.
+//! No method here ever waits: memberlist cancels a waiting delegate midway, and calls some methods
+//! while holding its lock.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -39,60 +39,54 @@ use super::gate::AdmissionGate;
 use super::gate::MAX_MESSAGE;
 use super::queue::BroadcastQueue;
 
-/// A member as memberlist has it.
+/// The state that memberlist keeps for a member.
 pub(super) type MemberlistNode = Arc<NodeState<Arc<str>, SocketAddr>>;
 
-/// Hears what memberlist has to tell, and passes it on.
+/// The memberlist delegate, which forwards callbacks as events.
 #[derive(Debug)]
 pub(super) struct GossipDelegate {
-    /// This member.
     me: MemberId,
-    /// Where events go.
     events: mpsc::Sender<GossipEvent>,
-    /// Our state, for an exchange of whole states.
+    /// Our state for a full state exchange.
     exchange: Arc<ArcSwap<Bytes>>,
-    /// What is to be gossiped.
+    /// The messages waiting to be gossiped.
     queue: Arc<BroadcastQueue>,
-    /// Who may be a member.
+    /// Decides which addresses members may have.
     gate: Arc<AdmissionGate>,
-    /// What was not taken.
     counts: Arc<DelegateCounters>,
-    /// The members that are there.
+    /// The live members.
     present: Mutex<BTreeMap<MemberId, SocketAddr>>,
 }
 
-/// What was not taken.
+/// The delegate's drop counters and the size of its event backlog.
 #[derive(Debug, Default)]
 pub(super) struct DelegateCounters {
-    /// Events that nobody took in time.
+    /// Events dropped because the queue was full.
     dropped: AtomicU64,
-    /// Members that may not be.
+    /// Members that were rejected.
     members: AtomicU64,
-    /// Octets of messages that wait to be taken.
+    /// The total octets of queued messages.
     waiting: AtomicUsize,
 }
 
-/// So many octets of messages may wait: two of the longest.
+/// The limit on the total octets of queued messages: two of the maximum size.
 pub(super) const MAX_QUEUED_OCTETS: usize = 2 * MAX_MESSAGE;
 
-/// Why a member may not be one.
+/// The reason why a peer is rejected as a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum MemberRejection {
-    /// Its id is none of ours.
+    /// The ID does not have our format.
     #[error("invalid member ID")]
     Id,
-    /// It cannot be reached there, or may not be.
+    /// The address is unusable or outside the allowed networks.
     #[error("invalid member address")]
     Address,
-    /// There are too many.
+    /// The limit on members is reached.
     #[error("too many members")]
     TooMany,
 }
 
-// === impl Delegate ===
-
 impl GossipDelegate {
-    /// Passes on to `events`.
     pub(super) fn new(
         me: MemberId,
         events: mpsc::Sender<GossipEvent>,
@@ -112,7 +106,7 @@ impl GossipDelegate {
         }
     }
 
-    /// Passes an event of membership on, as long as there is any room.
+    /// Queues an event. Returns `false` and counts a drop if the queue is full.
     fn send_event(&self, event: GossipEvent) -> bool {
         let passed = self.events.try_send(event).is_ok();
         if !passed {
@@ -121,8 +115,8 @@ impl GossipDelegate {
         passed
     }
 
-    /// Passes octets on, unless that would take the last room: what is lost of
-    /// them is repaired sooner than a lost event of membership.
+    /// Queues a message event unless the queue is nearly full. The remaining space is reserved for
+    /// membership events, whose loss takes longer to repair.
     fn send_message(&self, event: GossipEvent) {
         let octets = event.octets();
         let is_full = self.events.capacity() <= self.events.max_capacity() / 8;
@@ -133,7 +127,7 @@ impl GossipDelegate {
         }
     }
 
-    /// Whether a member may be one.
+    /// Checks whether a peer may become a member.
     fn validate_member(&self, id: &str, address: SocketAddr) -> Result<(), MemberRejection> {
         let id = MemberId::parse(id).ok_or(MemberRejection::Id)?;
         if id == self.me {
@@ -151,7 +145,7 @@ impl GossipDelegate {
         Ok(())
     }
 
-    /// The members that are there; nothing panics while they are held.
+    /// Locks the map of live members. Nothing panics while the lock is held.
     fn present(&self) -> MutexGuard<'_, BTreeMap<MemberId, SocketAddr>> {
         self.present.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -227,7 +221,7 @@ impl MergeDelegate for GossipDelegate {
         &self,
         _peers: Arc<[NodeState<Arc<str>, SocketAddr>]>,
     ) -> Result<(), Infallible> {
-        // Each of them is examined by itself.
+        // `notify_alive` validates each peer individually.
         Ok(())
     }
 }
@@ -274,10 +268,8 @@ impl NodeDelegate for GossipDelegate {
     }
 }
 
-// === impl Counts ===
-
 impl DelegateCounters {
-    /// Makes room for so many octets, if there is some.
+    /// Reserves queue space for `octets`. Returns `false` if the limit would be exceeded.
     fn claim(&self, octets: usize) -> bool {
         let fits =
             |all: usize| Some(all.saturating_add(octets)).filter(|all| *all <= MAX_QUEUED_OCTETS);
@@ -285,15 +277,14 @@ impl DelegateCounters {
         self.waiting.fetch_update(set, fetch, fits).is_ok()
     }
 
-    /// So many octets do not wait any more.
+    /// Releases queue space that `claim` reserved.
     pub(super) fn release(&self, octets: usize) {
         let less = |all: usize| Some(all.saturating_sub(octets));
         let (set, fetch) = (Ordering::AcqRel, Ordering::Acquire);
-        // It never says no.
+        // The closure always returns `Some`, so this cannot fail.
         let _ = self.waiting.fetch_update(set, fetch, less);
     }
 
-    /// Adds what was counted here.
     pub(super) fn add_to(&self, refusals: &mut DropCounts) {
         refusals.dropped += self.dropped.load(Ordering::Relaxed);
         refusals.members += self.members.load(Ordering::Relaxed);
@@ -322,7 +313,7 @@ mod tests {
             (id, "224.0.0.1:7946", Err(MemberRejection::Address)),
             (id, "198.51.100.1:7946", Err(MemberRejection::Address)),
             (id, "[2001:db8::1]:7946", Err(MemberRejection::Address)),
-            // Ourselves, as memberlist has us first of all.
+            // Our own ID is always accepted, since memberlist adds it first.
             ("me#0000000000000001", "198.51.100.1:7946", Ok(())),
         ];
         for (id, address, expected) in table {
@@ -381,14 +372,14 @@ mod tests {
         for _ in 0..10 {
             delegate.send_message(GossipEvent::Message(large.clone()));
         }
-        // There is room for a small one all the same.
+        // A small message still fits.
         delegate.send_message(GossipEvent::Exchange(Bytes::from_static(b"x")));
         let received: Vec<GossipEvent> = std::iter::from_fn(|| events.try_recv().ok()).collect();
         assert_eq!(received.len(), 4);
         let mut refusals = DropCounts::default();
         delegate.counts.add_to(&mut refusals);
         assert_eq!(refusals.dropped, 7);
-        // What was taken makes room.
+        // Receiving events frees their space.
         for event in &received {
             delegate.counts.release(event.octets());
         }

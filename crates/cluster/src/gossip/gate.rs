@@ -1,4 +1,4 @@
-//! Who may talk to us, and how much.
+//! Admission control for gossip connections and datagrams.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,105 +22,101 @@ use tokio::time::Instant;
 use super::DropCounts;
 use super::PeerMismatch;
 
-/// Decides at the sockets who is let in, before memberlist reads an octet.
+/// The admission control that filters and limits traffic at the sockets, before memberlist reads
+/// any of it.
 pub(super) struct AdmissionGate {
-    /// Networks that members may be in; none for any.
+    /// The networks that members must be in. Empty allows any.
     networks: Vec<IpNet>,
-    /// What every connection and datagram begins with.
+    /// The prefix that every connection and datagram must start with.
     prefix: Vec<u8>,
-    /// What authenticates a message, besides the key.
+    /// The cluster label, used as additional authenticated data.
     label: Vec<u8>,
     /// Keys that messages may be encrypted with.
     keys: Mutex<Vec<SecretKey>>,
-    /// Connections that are open, by address.
+    /// The number of open connections per host.
     open: Mutex<BTreeMap<IpAddr, usize>>,
-    /// Octets that have been announced on connections and are waited for.
+    /// The total announced length of messages that are still being received.
     announced: AtomicUsize,
-    /// Who was told apart lately, and when the log said so.
+    /// The peers that were recently logged as mismatched, with the time of the log line.
     logged: Mutex<BTreeMap<IpAddr, Instant>>,
     /// Peers whose connections were refused, with the reason and the time of the last one.
     mismatches: Mutex<BTreeMap<IpAddr, (PeerMismatch, Instant)>>,
-    /// Connections that were not let in.
+    /// The number of rejected connections.
     connections: AtomicU64,
-    /// Datagrams that were not let in.
+    /// The number of rejected datagrams.
     datagrams: AtomicU64,
-    /// Messages announced to be too long.
+    /// The number of messages whose announced length exceeded a limit.
     oversized: AtomicU64,
-    /// Connections and datagrams of other clusters.
+    /// The number of connections and datagrams from other clusters.
     foreign: AtomicU64,
-    /// Addresses that nothing passes to or from.
+    /// Addresses that are blocked in both directions, to simulate a partition.
     #[cfg(test)]
     cut: Mutex<Vec<IpAddr>>,
 }
 
-/// The right to one open connection.
+/// A permit for one open incoming connection, released on drop.
 #[derive(Debug)]
 pub(super) struct ConnectionPermit {
-    /// Where it goes back to.
     gate: Arc<AdmissionGate>,
-    /// Whose it is.
+    /// The host that the connection is counted against.
     key: IpAddr,
 }
 
-/// Room for a message that was announced.
+/// A reservation of buffer space for an announced message, released on drop.
 #[derive(Debug)]
 pub(super) struct BufferReservation {
-    /// Where it goes back to.
     gate: Arc<AdmissionGate>,
-    /// How many octets.
     octets: usize,
 }
 
-/// How what somebody sent begins.
+/// The result of comparing the start of a peer's data with our label and encryption prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PrefixMatch {
-    /// As ours does, as far as it goes.
+    /// The data matches our prefix so far.
     Ours,
-    /// With another label, or none.
+    /// The label is different or missing.
     Label,
-    /// Without the encryption that we have.
+    /// The data is plaintext, but we use encryption.
     Plaintext,
-    /// With encryption that we have not.
+    /// The data is encrypted, but we use none.
     Encrypted,
 }
 
-/// So many connections from others are open at once.
+/// Maximum number of concurrent incoming connections.
 const MAX_CONNECTIONS: usize = 128;
 
-/// So many of them are from one address.
+/// Maximum number of concurrent incoming connections from one host.
 const MAX_CONNECTIONS_PER_HOST: usize = 16;
 
-/// The longest message, in octets.
+/// Maximum size of a message in octets.
 pub(super) const MAX_MESSAGE: usize = 32 << 20;
 
-/// So many octets may all connections together have announced.
+/// The limit on the total announced length over all connections, in octets.
 const MAX_ANNOUNCED: usize = 128 << 20;
 
-/// A message of so few octets needs no room of that.
+/// Messages up to this size do not count against `MAX_ANNOUNCED`.
 const SMALL_MESSAGE: usize = 64 << 10;
 
-/// How long the log is silent about an address it has told of.
+/// The minimum interval between two log lines about the same address.
 const LOG_INTERVAL: Duration = Duration::from_secs(300);
 
-/// So many addresses are remembered for that.
+/// Maximum number of mismatched peers that are remembered.
 const MAX_MISMATCHED_PEERS: usize = 256;
 
-/// How long a refused connection counts. Peers retry at least every 30 seconds.
+/// The time for which a refused connection is reported. Peers retry at least every 30 seconds.
 const MISMATCH_LIFETIME: Duration = Duration::from_secs(40);
 
-/// memberlist's tag of a label.
+/// The tag with which memberlist introduces a label.
 pub(super) const LABELED: u8 = 12;
 
-/// memberlist's tag of what is encrypted.
+/// The tag with which memberlist introduces encrypted data.
 pub(super) const ENCRYPTED: u8 = 15;
 
-// === impl Gate ===
-
 impl AdmissionGate {
-    /// Lets in whoever is in `networks`, or all if there are none.
+    /// Creates a gate that admits peers in `networks`, or all peers if that is empty.
     pub(super) fn new(networks: Vec<IpNet>, label: &[u8], keys: Vec<SecretKey>) -> Self {
         let encrypted = !keys.is_empty();
-        // memberlist has labels of 253 octets at most.
+        // memberlist limits labels to 253 octets.
         let mut prefix = vec![LABELED, u8::try_from(label.len()).unwrap_or(u8::MAX)];
         prefix.extend_from_slice(label);
         if encrypted {
@@ -144,7 +140,7 @@ impl AdmissionGate {
         }
     }
 
-    /// Whether a member may have this address.
+    /// Returns whether a member may have this address.
     pub(super) fn allows(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         #[cfg(test)]
@@ -154,7 +150,7 @@ impl AdmissionGate {
         self.networks.is_empty() || self.networks.iter().any(|network| network.contains(&ip))
     }
 
-    /// Lets a connection in, or does not and counts that.
+    /// Admits a connection, or counts a rejection and returns `None`.
     pub(super) fn admit(self: &Arc<Self>, ip: IpAddr) -> Option<ConnectionPermit> {
         let key = host_key(ip);
         let mut open = lock(&self.open);
@@ -171,7 +167,7 @@ impl AdmissionGate {
         })
     }
 
-    /// Lets a datagram in, or does not and counts that.
+    /// Returns whether a datagram is admitted, and counts it if not.
     pub(super) fn admit_datagram(&self, ip: IpAddr, octets: &[u8]) -> bool {
         if !self.allows(ip) {
             self.datagrams.fetch_add(1, Ordering::Relaxed);
@@ -184,10 +180,10 @@ impl AdmissionGate {
         ours
     }
 
-    /// Room for a message of so many octets on a connection.
+    /// Reserves buffer space for a message of `octets`. Returns `None` if a limit is exceeded.
     pub(super) fn claim(self: &Arc<Self>, octets: usize) -> Option<BufferReservation> {
-        // The number of connections bounds those; without them large claims of
-        // strangers would keep members from joining.
+        // Small messages are bounded by the connection limit. Exempting them keeps large
+        // reservations of unauthenticated peers from blocking joins.
         let octets = if octets <= SMALL_MESSAGE { 0 } else { octets };
         let fits = |all: usize| Some(all + octets).filter(|all| *all <= MAX_ANNOUNCED);
         let claimed = octets <= MAX_MESSAGE
@@ -205,7 +201,8 @@ impl AdmissionGate {
         })
     }
 
-    /// How what somebody sent begins. What is too short to tell is ours so far.
+    /// Compares the start of `octets` with our prefix. Data that is too short to decide counts as
+    /// matching.
     pub(super) fn match_prefix(&self, octets: &[u8]) -> PrefixMatch {
         let both = self.prefix.len().min(octets.len());
         let (ours, theirs) = (self.prefix.get(..both), octets.get(..both));
@@ -224,12 +221,12 @@ impl AdmissionGate {
         PrefixMatch::Ours
     }
 
-    /// Whether enough is there to tell how it begins.
+    /// Returns whether `octets` is long enough to compare with our prefix.
     pub(super) fn has_full_prefix(&self, octets: &[u8]) -> bool {
         octets.len() > self.prefix.len()
     }
 
-    /// Counts what is not of our cluster, and says so in the log now and then.
+    /// Counts traffic from outside our cluster, and logs it with a rate limit.
     pub(super) fn report_foreign(&self, ip: IpAddr, opening: PrefixMatch) {
         self.foreign.fetch_add(1, Ordering::Relaxed);
         let reason = match opening {
@@ -268,7 +265,7 @@ impl AdmissionGate {
         }
     }
 
-    /// Whether the log has been silent about an address for long enough.
+    /// Returns whether a log line about `ip` is due, and records it if so.
     fn should_log(&self, ip: IpAddr) -> bool {
         let mut logged = lock(&self.logged);
         let now = Instant::now();
@@ -280,13 +277,12 @@ impl AdmissionGate {
         is_news
     }
 
-    /// The keys are these.
     pub(super) fn set_keys(&self, keys: &[SecretKey]) {
         *lock(&self.keys) = keys.to_vec();
     }
 
-    /// Whether one of our keys opens a message: nonce, text and tag. memberlist
-    /// finds out by itself, but tells nobody on this side.
+    /// Returns whether one of our keys decrypts `sealed` (nonce, ciphertext and tag). memberlist
+    /// checks this too, but does not report failures to the receiving side.
     pub(super) fn can_decrypt(&self, algorithm: u8, sealed: &[u8]) -> bool {
         let algorithm = EncryptionAlgorithm::from(algorithm);
         let Some((nonce, text)) = sealed.split_at_checked(algorithm.nonce_size()) else {
@@ -300,7 +296,7 @@ impl AdmissionGate {
         })
     }
 
-    /// What was not let in.
+    /// Returns the gate's rejection counters.
     pub(super) fn drop_counts(&self) -> DropCounts {
         DropCounts {
             connections: self.connections.load(Ordering::Relaxed),
@@ -311,12 +307,12 @@ impl AdmissionGate {
         }
     }
 
-    /// Counts a datagram that found no room.
+    /// Counts a datagram that was dropped because the queue was full.
     pub(super) fn count_overflow(&self) {
         self.datagrams.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Lets nothing pass to or from these addresses.
+    /// Blocks all traffic to and from these addresses.
     #[cfg(test)]
     pub(super) fn cut(&self, addresses: &[IpAddr]) {
         *lock(&self.cut) = addresses.to_vec();
@@ -324,13 +320,11 @@ impl AdmissionGate {
 }
 
 impl fmt::Debug for AdmissionGate {
-    /// Without the keys, which memberlist shows.
+    /// Omits the keys, which memberlist's `Debug` would print.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Gate").finish_non_exhaustive()
     }
 }
-
-// === impl Permit ===
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
@@ -344,15 +338,14 @@ impl Drop for ConnectionPermit {
     }
 }
 
-// === impl Claim ===
-
 impl Drop for BufferReservation {
     fn drop(&mut self) {
         self.gate.announced.fetch_sub(self.octets, Ordering::AcqRel);
     }
 }
 
-/// Whom an address stands for: with IPv6 whoever has one has a whole /64.
+/// Returns the key for per-host limits: the IPv4 address, or the IPv6 /64, since one host can
+/// control a whole /64.
 fn host_key(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         IpAddr::V4(v4) => IpAddr::V4(v4),
@@ -360,7 +353,7 @@ fn host_key(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// What is behind a lock; nothing panics while one is held.
+/// Locks a mutex, ignoring poisoning. Nothing panics while one is held.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,10 +1,9 @@
-//! Connections that memberlist can read without harm.
+//! A connection wrapper that protects memberlist from malicious length prefixes.
 //!
-//! Two things that anybody may send kill memberlist 0.8.5, before it looks at a
-//! key: the octet `02` alone makes it look for the rest of a length without
-//! ever waiting, which takes a core for good; `0f 01 ff ff ff 00` makes it
-//! allocate four gigabytes. So nothing gets past this reader before the whole
-//! length is there and has been found to be bearable.
+//! Two unauthenticated inputs crash memberlist 0.8.5 before it checks any key: the single octet
+//! `02` makes it spin forever waiting for the rest of a length, which occupies a core, and
+//! `0f 01 ff ff ff 00` makes it allocate four gigabytes. So this reader passes nothing on until the
+//! whole length has arrived and is within the limits.
 
 use std::future::Future;
 use std::io;
@@ -32,80 +31,72 @@ use super::gate::ENCRYPTED;
 use super::gate::LABELED;
 use super::gate::PrefixMatch;
 
-/// A connection that ends in time.
+/// A TCP connection for memberlist, with a deadline and validated message lengths.
 #[derive(Debug)]
 pub(super) struct GuardedConnection {
-    /// What comes in.
     reader: GuardedReader,
-    /// What goes out.
     writer: GuardedWriter,
 }
 
-/// The half that reads.
+/// The read half of a guarded connection, which validates length prefixes.
 #[derive(Debug)]
 pub(super) struct GuardedReader {
-    /// The socket.
     half: OwnedReadHalf,
-    /// What was read and not yet taken.
+    /// Data that was received but not yet consumed.
     buffer: BytesMut,
-    /// When the connection ends.
+    /// The time at which the connection times out.
     deadline: Instant,
-    /// Whom it is from.
     peer: SocketAddr,
-    /// Whether the other opened the connection.
+    /// Whether the peer opened the connection.
     inbound: bool,
-    /// Whether it has been looked at how the connection begins.
+    /// Whether the connection's prefix has been checked.
     is_prefix_checked: bool,
-    /// Whether it began as no member of ours does.
+    /// Whether the prefix showed that the peer is not in our cluster.
     foreign: bool,
-    /// Room for the message that is read.
+    /// The buffer reservation for the message being read.
     claim: Option<BufferReservation>,
-    /// How the message that is read next is encrypted, if the other wants
-    /// something of us.
+    /// The encryption algorithm of the next message, on an inbound connection.
     sealed: Option<u8>,
-    /// What the limits are.
     gate: Arc<AdmissionGate>,
-    /// The right to be open.
+    /// Counts an inbound connection against the limits.
     _permit: Option<Arc<ConnectionPermit>>,
 }
 
-/// The half that writes.
+/// The write half of a guarded connection, which enforces the deadline.
 #[derive(Debug)]
 pub(super) struct GuardedWriter {
-    /// The socket.
     half: OwnedWriteHalf,
-    /// When the connection ends.
+    /// The time at which the connection times out.
     deadline: Instant,
-    /// The right to be open.
+    /// Counts an inbound connection against the limits.
     _permit: Option<Arc<ConnectionPermit>>,
 }
 
-/// No connection lives longer.
+/// The maximum lifetime of a connection.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// memberlist's tag of several messages in one.
+/// The memberlist tag of a compound message, which contains several others.
 const COMPOUND: u8 = 1;
 
-/// memberlist's tag of what has a checksum.
+/// The memberlist tag of a message with a checksum.
 const CHECKSUMED: u8 = 13;
 
-/// memberlist's tag of what is compressed.
+/// The memberlist tag of a compressed message.
 const COMPRESSED: u8 = 14;
 
-/// Octets before a message of one of those tags, the length last.
+/// The header size in octets of compound, checksummed and encrypted messages. The header ends with
+/// the length.
 const HEADER_LEN: usize = 6;
 
-/// Whether our key opens a message is tried up to this length, to tell people:
-/// what somebody who wants to join sends first is short.
+/// Messages up to this size are test-decrypted, so that a wrong secret can be logged. The first
+/// message of a join is short.
 const MAX_TEST_DECRYPT_LEN: usize = 64 << 10;
 
-/// Octets that a length of 32 bits takes at most, seven bits each.
+/// The maximum size in octets of a 32-bit varint.
 const MAX_VARINT: usize = 5;
 
-// === impl Guarded ===
-
 impl GuardedConnection {
-    /// A connection with `peer`, which has a permit if the other opened it.
+    /// Wraps a connection with `peer`. Inbound connections come with a `permit`.
     pub(super) fn new(
         stream: TcpStream,
         peer: SocketAddr,
@@ -176,10 +167,8 @@ impl Connection for GuardedConnection {
     }
 }
 
-// === impl GuardReader ===
-
 impl GuardedReader {
-    /// Reads on; false at the end.
+    /// Reads more data into the buffer. Returns `false` at the end of the stream.
     async fn fill(&mut self) -> io::Result<bool> {
         let read = self.half.read_buf(&mut self.buffer);
         let read = timeout_at(self.deadline, read)
@@ -188,8 +177,8 @@ impl GuardedReader {
         Ok(read > 0)
     }
 
-    /// Looks at how the connection begins, to tell people. What is wrong with
-    /// it is memberlist's to say, which tells the other.
+    /// Checks the connection's prefix, only to log mismatches. Rejecting it is left to memberlist,
+    /// which also informs the peer.
     async fn check_prefix(&mut self) -> io::Result<()> {
         while !self.is_prefix_checked {
             let opening = self.gate.match_prefix(&self.buffer);
@@ -203,7 +192,7 @@ impl GuardedReader {
         Ok(())
     }
 
-    /// Reads until so many octets are there.
+    /// Reads until the buffer holds at least `octets`.
     async fn fill_to(&mut self, octets: usize) -> io::Result<()> {
         self.check_prefix().await?;
         while self.buffer.len() < octets {
@@ -214,18 +203,19 @@ impl GuardedReader {
         Ok(())
     }
 
-    /// Makes room for the message that begins here, if its length is there.
+    /// Reserves space for the message at the start of the buffer. Returns `false` if its length has
+    /// not fully arrived.
     fn reserve_message(&mut self) -> io::Result<bool> {
         let Some(length) = announced_length(&self.buffer)? else {
             return Ok(false);
         };
-        // Given back first: the same header may be looked at twice.
+        // Release the old reservation first, since the same header may be examined twice.
         self.claim = None;
         self.claim = Some(self.gate.claim(length).ok_or_else(too_long)?);
         Ok(true)
     }
 
-    /// Copies what is there, as much as fits.
+    /// Copies as much buffered data as fits, without consuming it.
     fn copy(&self, octets: &mut [u8]) -> usize {
         let both = octets.len().min(self.buffer.len());
         for (to, from) in octets.iter_mut().zip(&self.buffer) {
@@ -273,8 +263,8 @@ impl ProtoReader for GuardedReader {
         Ok(())
     }
 
-    /// Only used for a header whose length memberlist then allocates: does not
-    /// return before that length is known.
+    /// Blocks until the message's length is known, because memberlist peeks only at headers and
+    /// then allocates that length.
     async fn peek(&mut self, octets: &mut [u8]) -> io::Result<usize> {
         self.check_prefix().await?;
         while !self.reserve_message()? {
@@ -293,8 +283,6 @@ impl ProtoReader for GuardedReader {
     }
 }
 
-// === impl GuardWriter ===
-
 impl ProtoWriter for GuardedWriter {
     async fn write_all(&mut self, octets: &[u8]) -> io::Result<()> {
         let write = self.half.write_all(octets);
@@ -312,8 +300,8 @@ impl ProtoWriter for GuardedWriter {
     }
 }
 
-/// The length that a message announces, which begins here: none as long as it
-/// is not all there.
+/// Parses the length that the message at the start of `octets` announces. Returns `None` while it
+/// is incomplete.
 fn announced_length(octets: &[u8]) -> io::Result<Option<usize>> {
     let Some((tag, rest)) = octets.split_first() else {
         return Ok(None);
@@ -344,17 +332,14 @@ fn announced_length(octets: &[u8]) -> io::Result<Option<usize>> {
     }
 }
 
-/// A length as it is counted here.
 fn to_length(length: u32) -> io::Result<Option<usize>> {
     usize::try_from(length).map(Some).map_err(|_| too_long())
 }
 
-/// A message is longer than any may be.
 fn too_long() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "message too long")
 }
 
-/// A connection took too long.
 fn timed_out() -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, "connection took too long")
 }

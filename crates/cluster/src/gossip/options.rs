@@ -1,4 +1,4 @@
-//! The settings of memberlist, and its words.
+//! Configures memberlist and interprets its error messages.
 
 use std::time::Duration;
 
@@ -12,55 +12,52 @@ use ring::digest;
 use super::JoinError;
 use super::PeerMismatch;
 
-/// Version of our protocol, in every label: what does not speak it is another
+/// The protocol version at the start of every label, so that other versions count as another
 /// cluster.
 const LABEL_PREFIX: &str = "portolan/1/";
 
-/// Labels longer than this are hashed: each octet is missing in every datagram.
+/// Longer labels are hashed, because the label takes up space in every datagram.
 const MAX_LABEL_LEN: usize = 48;
 
-/// So many octets of what went wrong are told.
+/// The length in octets to which error messages are truncated.
 const MAX_ERROR_LEN: usize = 300;
 
-/// So many octets has a datagram at most, so that it is not fragmented on an
-/// overlay network: 1,450 less the headers of IPv4 and UDP.
+/// The maximum datagram size that avoids fragmentation on an overlay network: an MTU of 1,450 minus
+/// the IPv4 and UDP headers.
 const MAX_UDP_PAYLOAD: usize = 1_450 - 28;
 
-/// The most that memberlist puts into a datagram, its own octets included.
+/// The maximum number of octets that memberlist puts into a datagram, including its own framing.
 const MAX_PACKET: usize = 1_380;
 
-/// What AES-GCM adds to a datagram: header, nonce and tag.
+/// The octets that AES-GCM adds to a datagram: header, nonce and tag.
 const ENCRYPTION_OVERHEAD: usize = 6 + 12 + 16;
 
-/// How often a member probes one of the others, each of them once in a round,
-/// and how long a probe takes that is not answered.
+/// The interval at which a member probes one other member (each once per round), which is also the
+/// duration of an unanswered probe.
 ///
-/// Both the wait for the first probe of a dead member and the time after which
-/// a suspect is taken for dead are multiples of it. What that comes to is in
-/// docs/internals/cluster-protocol.md; a test below holds it.
+/// Both the wait for the first probe of a dead member and the suspicion timeout are multiples of
+/// it. The resulting times are in docs/internals/cluster-protocol.md, and a test below checks them.
 const PROBE_INTERVAL: Duration = Duration::from_millis(300);
 
-/// When a probe that was not answered goes by way of other members and over a
-/// connection as well. Those others report after as long again that they had
-/// no answer either: that has to be in time, or the prober believes itself to
-/// be slow.
+/// The time after which an unanswered probe is repeated indirectly through other members and over
+/// TCP. Those members report a failure after the same time again, which must arrive within the
+/// probe interval, or the prober considers itself slow.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// How long the probe over a connection may take: for a process that is held
-/// up, longer than for a packet. Only who refuses the connection is suspect
-/// sooner.
+/// The timeout of a TCP probe. It is longer than that of a datagram, to tolerate a stalled process.
+/// Only a refused connection makes a member suspect sooner.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A suspect has so many probe intervals to object, times the decimal logarithm
-/// of the number of members, if enough others suspect it too.
+/// The number of probe intervals that a suspect has to refute a suspicion that enough others
+/// confirm. It is multiplied by the decimal logarithm of the cluster size.
 const SUSPICION_MULTIPLIER: usize = 6;
 
-/// And so many times as long if nobody else does. memberlist's own 6 let the
-/// death of one of two take 18 s: it counts restarted members as witnesses that
-/// are still to be heard.
+/// The factor by which the suspicion timeout is longer without confirmations. With memberlist's
+/// default of 6, detecting the death of one of two members takes 18 s, because it awaits
+/// confirmations from restarted members.
 const UNCONFIRMED_MULTIPLIER: usize = 2;
 
-/// The label on the wire.
+/// Builds the wire label for a cluster name.
 pub(super) fn label(name: &str) -> Result<Label, String> {
     let text = if name.len() <= MAX_LABEL_LEN {
         format!("{LABEL_PREFIX}{name}")
@@ -76,15 +73,15 @@ pub(super) fn label(name: &str) -> Result<Label, String> {
     Label::try_from(text).map_err(|error| error.to_string())
 }
 
-/// The most that memberlist may put into a datagram, label and encryption not
-/// included: it does not reckon with either.
+/// Returns the packet size to give memberlist, which does not account for the label or encryption
+/// overhead.
 pub(super) fn max_packet(label: &Label, encrypted: bool) -> usize {
     let encryption = if encrypted { ENCRYPTION_OVERHEAD } else { 0 };
     (MAX_UDP_PAYLOAD - encryption - label.encoded_overhead()).min(MAX_PACKET)
 }
 
-/// How memberlist is to behave. Its own `lan()` has two values swapped, so that
-/// a silent host is found dead after 13 seconds.
+/// Builds memberlist's options. Its own `lan()` has two values swapped, so that detecting a silent
+/// host would take 13 seconds.
 pub(super) fn options(label: Label, keys: &[SecretKey]) -> Options {
     let options = Options::lan()
         .with_label(label)
@@ -99,7 +96,7 @@ pub(super) fn options(label: Label, keys: &[SecretKey]) -> Options {
     let Some(first) = keys.first() else {
         return options;
     };
-    // All four: with the key alone, memberlist silently sends plaintext.
+    // All of these are needed: with only the key, memberlist silently sends plaintext.
     options
         .with_primary_key(*first)
         .with_secret_keys(keys.iter().copied().collect())
@@ -108,7 +105,7 @@ pub(super) fn options(label: Label, keys: &[SecretKey]) -> Options {
         .with_gossip_verify_incoming(true)
 }
 
-/// Makes `keys` the keys of a ring: new ones come before old ones go.
+/// Replaces the keys of `ring`, adding new keys before removing old ones.
 pub(super) fn rotate_keys(ring: &Keyring, first: SecretKey, keys: &[SecretKey]) {
     for key in keys {
         if *key != ring.primary_key() {
@@ -126,9 +123,9 @@ pub(super) fn rotate_keys(ring: &Keyring, first: SecretKey, keys: &[SecretKey]) 
     }
 }
 
-/// What memberlist says about a join, with what it means in front.
+/// Classifies a join error of memberlist and prefixes it with a plain explanation.
 pub(super) fn join_error(error: &str) -> JoinError {
-    // The other may have written it.
+    // The text may come from the peer, so limit its length.
     let end = error.floor_char_boundary(MAX_ERROR_LEN);
     let error = error.get(..end).unwrap_or_default();
     let lower = error.to_ascii_lowercase();
@@ -176,16 +173,16 @@ mod tests {
     #[test]
     fn a_killed_member_of_thirty_is_found_in_time() {
         for members in 2..=30 {
-            // Of so many intervals without a probe of a certain member there
-            // is one in 8,000: each of the others begins its round by chance.
+            // A given member goes unprobed for this many intervals only once in 8,000 times, since
+            // the others start their rounds at random.
             let longest = f64::from(2 * (members - 1) - 1).min(9.0);
             let wait = PROBE_INTERVAL.mul_f64(longest);
-            // A prober that was late before gives a probe more time.
+            // A prober that was late before allows a probe more time.
             let probe = PROBE_INTERVAL * 4;
             let propagation = Duration::from_millis(400);
             let all = wait + probe + suspicion(members) + propagation;
             assert!(all < Duration::from_secs(7), "{members}: {all:?}");
-            // In a small cluster there may be nobody else to say so.
+            // In a small cluster there may be no other member to confirm the suspicion.
             let alone = suspicion(members) * u32::try_from(UNCONFIRMED_MULTIPLIER).unwrap();
             let all = wait + PROBE_INTERVAL + alone + propagation;
             assert!(members > 5 || all < Duration::from_secs(7), "{all:?}");
@@ -203,7 +200,7 @@ mod tests {
         assert!(PROBE_TIMEOUT * 2 + PROBE_TIMEOUT / 2 < PROBE_INTERVAL);
     }
 
-    /// How long a suspect has to object, as memberlist reckons.
+    /// Returns the suspicion timeout as memberlist computes it.
     fn suspicion(members: u32) -> Duration {
         let scale = f64::from(members).log10().max(1.0);
         (PROBE_INTERVAL * u32::try_from(SUSPICION_MULTIPLIER).unwrap()).mul_f64(scale)

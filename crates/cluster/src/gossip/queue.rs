@@ -1,4 +1,4 @@
-//! What is to be gossiped.
+//! The queue of messages to gossip.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -7,46 +7,42 @@ use std::sync::PoisonError;
 
 use bytes::Bytes;
 
-/// Messages for gossip, each handed out so often that a cluster of the given
-/// size hears of it. What was handed out least comes first, and among that the
-/// oldest: deltas build on one another.
+/// A queue that retransmits each gossip message often enough to reach a cluster of the current
+/// size. The least-sent message goes first, and among those the oldest, because deltas build on
+/// each other.
 ///
-/// Takes the place of memberlist's own queue, which waits for a lock.
+/// Replaces memberlist's own queue, which waits for a lock.
 #[derive(Debug, Default)]
 pub(super) struct BroadcastQueue {
-    /// All of it.
     state: Mutex<BroadcastQueueState>,
 }
 
-/// What a lock is needed for.
+/// The mutable state of a `BroadcastQueue`.
 #[derive(Debug, Default)]
 struct BroadcastQueueState {
-    /// Messages by how often they were handed out, and when they came.
+    /// The messages, ordered by transmit count and then by sequence number.
     messages: BTreeMap<(usize, u64), Bytes>,
-    /// How many messages came.
+    /// The last sequence number assigned.
     last: u64,
-    /// How many members there are, this one among them.
+    /// The number of members, including this one.
     members: usize,
-    /// How many messages had to make room.
+    /// The number of messages evicted because the queue was full.
     pruned: u64,
 }
 
-/// Each message goes out so often, times the digits of the number of members.
+/// The number of transmissions of each message per decimal digit of the cluster size.
 const RETRANSMIT_MULTIPLIER: usize = 6;
 
-/// So many messages are held.
 const MAX_MESSAGES: usize = 4_096;
 
-/// What memberlist adds to a message: its tag and its length.
+/// The octets that memberlist adds to a message: its tag and length.
 const MESSAGE_OVERHEAD: usize = 1 + 3;
 
-/// What memberlist adds to a datagram of several messages.
+/// The octets that memberlist adds to a datagram with several messages.
 const BATCH_OVERHEAD: usize = 6;
 
-// === impl Queue ===
-
 impl BroadcastQueue {
-    /// Adds a message, if there is somebody to tell it to.
+    /// Queues a message, unless there are no other members.
     pub(super) fn push(&self, message: Bytes) {
         let mut state = self.lock();
         if state.members < 2 {
@@ -56,7 +52,7 @@ impl BroadcastQueue {
         let key = (0, state.last);
         state.messages.insert(key, message);
         if state.messages.len() > MAX_MESSAGES {
-            // What most have heard goes first; for the rest there are digests.
+            // Evict the most-sent message, or else the oldest. Digests repair any loss.
             let last = state.messages.last_key_value().map(|(key, _)| *key);
             let most_sent = last.filter(|(times, _)| *times > 0);
             let oldest = state.messages.first_key_value().map(|(key, _)| *key);
@@ -67,7 +63,6 @@ impl BroadcastQueue {
         }
     }
 
-    /// So many members are there now.
     pub(super) fn set_members(&self, members: usize) {
         let mut state = self.lock();
         state.members = members;
@@ -76,7 +71,7 @@ impl BroadcastQueue {
         }
     }
 
-    /// The messages for one datagram that has room for `room` octets.
+    /// Selects the messages for one datagram with `room` octets, and counts their transmission.
     pub(super) fn take(&self, room: usize) -> Vec<Bytes> {
         let mut state = self.lock();
         let limit = transmit_limit(state.members);
@@ -105,18 +100,17 @@ impl BroadcastQueue {
         taken
     }
 
-    /// How many messages had to make room for newer ones.
+    /// Returns the number of messages that were evicted by newer ones.
     pub(super) fn pruned(&self) -> u64 {
         self.lock().pruned
     }
 
-    /// The state; nothing panics while it is held.
     fn lock(&self) -> MutexGuard<'_, BroadcastQueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// How often a message is handed out.
+/// Returns how many times a message is sent in a cluster of this size.
 fn transmit_limit(members: usize) -> usize {
     // The rounded-up decimal logarithm of `members + 1`.
     let digits = usize::try_from(members.max(1).ilog10()).unwrap_or(0) + 1;

@@ -75,7 +75,7 @@ async fn leaving_is_quick_and_seen_by_all() {
     b.expect(&GossipEvent::Left(c.id.clone())).await;
     println!("leave {took:?}, heard {:?}", began.elapsed());
     assert!(took < Duration::from_millis(1_500), "{took:?}");
-    // Nobody is left to tell.
+    // There is no member left to notify.
     for node in [c, b, a] {
         node.stop().await;
     }
@@ -132,7 +132,7 @@ async fn earlier_restarts_do_not_delay_failure_detection() {
 async fn a_port_is_free_after_shutdown() {
     let a = TestNode::start(ip(4, 1), &[]).await;
     let address = a.gossip.address();
-    // Somebody still has a part of it.
+    // A remaining clone must not keep the port open.
     let clone = a.gossip.clone();
     a.stop().await;
     let mut config = config(ip(4, 1), &[], "home");
@@ -185,7 +185,7 @@ async fn inputs_that_crash_memberlist_are_harmless() {
                     } else {
                         open.push(stream);
                     }
-                    // Within the sixteen that one address may have.
+                    // Stay within the limit of 16 connections per address.
                     if open.len() == 8 {
                         open.clear();
                         sleep(Duration::from_millis(50)).await;
@@ -240,7 +240,7 @@ async fn garbage_input_is_harmless() {
             if n % 2 == 0 {
                 junk.splice(..0, *b"\x0c\x0fportolan/1/home");
             }
-            // It may have been closed at once.
+            // The connection may already be closed.
             drop(stream.write_all(&junk).await);
         }
         sleep(Duration::from_millis(2_500)).await;
@@ -411,7 +411,7 @@ async fn peers_outside_the_allowed_networks_are_rejected() {
         .send(a.gossip.address(), false, Bytes::from_static(b"x"))
         .await
         .unwrap();
-    // By way of one that is inside, neither.
+    // Joining through an allowed member does not work either.
     b.gossip.join(a.gossip.address()).await.unwrap();
     c.gossip.join(b.gossip.address()).await.unwrap();
     sleep(Duration::from_millis(600)).await;
@@ -510,7 +510,7 @@ async fn ipv4_and_ipv6_both_work() {
     }
 }
 
-/// A member, and what it hears.
+/// A gossip node under test, with its received events.
 struct TestNode {
     id: MemberId,
     gossip: GossipNode,
@@ -554,7 +554,7 @@ impl TestNode {
         online
     }
 
-    /// Waits for an event, whatever comes before.
+    /// Waits for an event, skipping any others before it.
     async fn expect(&mut self, expected: &GossipEvent) {
         self.expect_within(expected, Duration::from_secs(3)).await;
     }
@@ -572,7 +572,7 @@ impl TestNode {
         assert!(received.is_ok(), "{} has not heard {expected:?}", self.id);
     }
 
-    /// What was heard and not yet looked at.
+    /// Returns all pending events.
     fn drain(&mut self) -> Vec<GossipEvent> {
         std::iter::from_fn(|| self.events.try_recv().ok()).collect()
     }
@@ -582,7 +582,7 @@ impl TestNode {
     }
 }
 
-/// Reproducible junk.
+/// A seeded generator of junk data.
 struct JunkGenerator(u64);
 
 impl JunkGenerator {
@@ -597,7 +597,7 @@ impl JunkGenerator {
     fn junk(&mut self, longest: u64) -> Vec<u8> {
         let length = self.next() % longest;
         let mut junk: Vec<u8> = (0..length).map(|_| self.next().to_le_bytes()[0]).collect();
-        // Mostly something that memberlist knows.
+        // Usually start with a tag that memberlist knows.
         if let Some(tag) = junk.first_mut() {
             *tag %= 18;
         }
@@ -618,19 +618,19 @@ fn config(ip: Ipv4Addr, keys: &[Vec<u8>], label: &str) -> GossipConfig {
     }
 }
 
-/// Each test has a network of its own.
+/// Returns a loopback address in a subnet that is unique to the test.
 fn ip(test: u8, node: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 44, test, node)
 }
 
-/// A connection from an address.
+/// Connects to `to` from the source address `ip`.
 async fn connect_from(ip: Ipv4Addr, to: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(SocketAddr::new(IpAddr::V4(ip), 0)).unwrap();
     socket.connect(to).await.unwrap()
 }
 
-/// What this process uses of the processors in a while.
+/// Measures this process's CPU time over a period.
 async fn cpu_during(while_: Duration) -> Duration {
     let used = || {
         let usage = getrusage(UsageWho::RUSAGE_SELF).unwrap();
@@ -642,7 +642,7 @@ async fn cpu_during(while_: Duration) -> Duration {
     Duration::from_micros(used() - before)
 }
 
-/// The most memory that this process ever had, also what it only reserved.
+/// Returns this process's peak virtual memory size in bytes.
 fn memory() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let peak = status
@@ -656,8 +656,6 @@ fn memory() -> usize {
         << 10
 }
 
-/// A key.
 const KEY: &[u8] = &[1; 32];
 
-/// Another.
 const OTHER_KEY: &[u8] = &[2; 16];

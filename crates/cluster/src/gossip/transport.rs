@@ -1,8 +1,7 @@
-//! The sockets below memberlist.
+//! The socket transport for memberlist.
 //!
-//! In the place of crate memberlist-net, whose sockets cannot be told whom to
-//! listen to, and which takes a host that no route leads to for a fault of our
-//! own, so that nobody ever suspects it.
+//! It replaces the memberlist-net crate, which cannot filter peers, and which treats an unroutable
+//! host as a local failure, so that the host is never suspected.
 
 use std::borrow::Cow;
 use std::io;
@@ -43,77 +42,67 @@ use tokio_util::task::TaskTracker;
 use super::gate::AdmissionGate;
 use super::guard::GuardedConnection;
 
-/// UDP and TCP on one port.
+/// The memberlist transport, with UDP and TCP on one port.
 pub(super) struct GossipTransport {
-    /// This member.
     id: Arc<str>,
-    /// Address that is bound.
     bound: SocketAddr,
-    /// Address that others reach us by.
+    /// The address at which others reach us.
     advertise: SocketAddr,
-    /// The most that memberlist puts into a datagram.
+    /// The maximum number of octets that memberlist may put into a datagram.
     max_packet: usize,
-    /// Who may talk to us.
     gate: Arc<AdmissionGate>,
-    /// The socket for datagrams, until shutdown.
+    /// The UDP socket, or `None` after shutdown.
     datagrams: ArcSwapOption<UdpSocket>,
-    /// Datagrams that came.
+    /// Received datagrams.
     packets: PacketSubscriber<SocketAddr, Instant>,
-    /// Connections that came.
+    /// Accepted connections.
     streams: StreamSubscriber<SocketAddr, GuardedConnection>,
-    /// Tells the tasks to end.
+    /// Stops the listener tasks.
     stop: CancellationToken,
-    /// Tasks that listen.
     tasks: TaskTracker,
 }
 
-/// What a transport is told.
+/// The configuration of the gossip transport.
 pub(super) struct TransportOptions {
-    /// This member.
     pub(super) id: Arc<str>,
-    /// Address to bind.
     pub(super) bind: SocketAddr,
-    /// Address that others reach us by; port 0 for the one that was bound.
+    /// The address at which others reach us. Port 0 means the bound port.
     pub(super) advertise: SocketAddr,
-    /// The most that memberlist may put into a datagram.
+    /// The maximum number of octets that memberlist may put into a datagram.
     pub(super) max_packet: usize,
-    /// Who may talk to us.
     pub(super) gate: Arc<AdmissionGate>,
 }
 
-/// What goes wrong with sockets.
+/// An error of the gossip transport.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum GossipTransportError {
-    /// Something did.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The address is in none of the networks.
+    /// The address is outside the allowed networks.
     #[error("{0} is outside cluster_networks")]
     Network(IpAddr),
-    /// In memberlist's words.
+    /// An error message from memberlist.
     #[error("{0}")]
     Custom(Cow<'static, str>),
 }
 
-/// So many datagrams wait to be read.
+/// The capacity of the queue of received datagrams.
 const MAX_QUEUED_PACKETS: usize = 1_024;
 
-/// Longer datagrams are none of ours.
+/// The size of the receive buffer. Datagrams that fill it are not ours and are dropped.
 const MAX_DATAGRAM: usize = 4_096;
 
-/// Room for datagrams that the kernel is asked for.
+/// The requested size of the kernel's UDP receive buffer.
 const RECEIVE_BUFFER: usize = 2 << 20;
 
-/// Connections that the kernel holds until they are accepted.
+/// The TCP listen backlog.
 const BACKLOG: u32 = 128;
 
-/// Pause after an error, so that one that stays does not take a core.
+/// The delay after a socket error, so that a persistent one does not spin a core.
 const ERROR_DELAY: Duration = Duration::from_millis(50);
 
-/// How often a free port is looked for.
+/// The number of attempts to find a port that is free for both TCP and UDP.
 const MAX_BIND_ATTEMPTS: usize = 16;
-
-// === impl Transport ===
 
 impl MemberlistTransport for GossipTransport {
     type Error = GossipTransportError;
@@ -216,7 +205,7 @@ impl MemberlistTransport for GossipTransport {
         }?;
         let ip = self.bound.ip();
         if !ip.is_unspecified() && ip.is_ipv4() == address.is_ipv4() {
-            // What a member sends comes from where it listens.
+            // Connect from the address that we listen on.
             socket.bind(SocketAddr::new(ip, 0))?;
         }
         let stream = timeout_at(deadline, socket.connect(*address))
@@ -275,11 +264,9 @@ impl Drop for GossipTransport {
     }
 }
 
-// === impl Error ===
-
 impl TransportError for GossipTransportError {
-    /// Whether a member may be to blame: all that a socket reports, since a
-    /// member that no route leads to is not there.
+    /// Treats every socket error as the peer's failure, because an unroutable member is effectively
+    /// down.
     fn is_remote_failure(&self) -> bool {
         matches!(self, Self::Io(_) | Self::Network(_))
     }
@@ -289,7 +276,7 @@ impl TransportError for GossipTransportError {
     }
 }
 
-/// Accepts connections, and closes at once those that may not be.
+/// Accepts connections, and immediately closes those that the gate rejects.
 async fn accept(
     listener: TcpListener,
     gate: Arc<AdmissionGate>,
@@ -307,7 +294,7 @@ async fn accept(
         let Some(permit) = gate.admit(peer.ip()) else {
             continue;
         };
-        // Without it answers wait, nothing else.
+        // A failure here only delays responses.
         let _ = stream.set_nodelay(true);
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
         let guarded = GuardedConnection::new(stream, peer, Arc::clone(&gate), Some(permit));
@@ -317,7 +304,7 @@ async fn accept(
     }
 }
 
-/// Receives datagrams, and drops those that may not be or find no room.
+/// Receives datagrams, and drops those that the gate rejects or that do not fit into the queue.
 async fn receive(
     socket: Arc<UdpSocket>,
     gate: Arc<AdmissionGate>,
@@ -354,7 +341,7 @@ async fn receive(
     }
 }
 
-/// Both sockets, on the same port.
+/// Binds TCP and UDP to the same port.
 fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
     let mut last = io::Error::from(io::ErrorKind::AddrInUse);
     let tries = if address.port() == 0 {
@@ -364,13 +351,13 @@ fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
     };
     for _ in 0..tries {
         let tcp = socket(address, Type::STREAM, Protocol::TCP)?;
-        // Or a restart would have to wait for connections that were closed.
+        // Otherwise a restart would have to wait for connections in `TIME_WAIT`.
         tcp.set_reuse_address(true)?;
         tcp.bind(&SockAddr::from(address))?;
         tcp.listen(i32::try_from(BACKLOG).unwrap_or(i32::MAX))?;
         let listener = TcpListener::from_std(tcp.into())?;
         let udp = socket(address, Type::DGRAM, Protocol::UDP)?;
-        // As much as the system allows.
+        // Best effort: the system may cap the size.
         let _ = udp.set_recv_buffer_size(RECEIVE_BUFFER);
         match udp.bind(&SockAddr::from(listener.local_addr()?)) {
             Ok(()) => return Ok((listener, UdpSocket::from_std(udp.into())?)),
@@ -380,7 +367,7 @@ fn bind(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
     Err(last)
 }
 
-/// A socket for an address; one for `[::]` takes IPv4 too.
+/// Creates a non-blocking socket. An IPv6 socket is dual-stack.
 fn socket(address: SocketAddr, r#type: Type, protocol: Protocol) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), r#type, Some(protocol))?;
     if address.is_ipv6() {

@@ -1,12 +1,12 @@
-//! What members want other DNS servers to be told, and who tells them.
+//! Exchanges the members' desired records for `publish`, and elects the publisher of each job.
 //!
-//! Each member has one [`Statement`], which it alone writes and sends, always whole. A member
-//! with a publisher asks the others for theirs; whoever was asked once sends each new version,
-//! and asking goes on to repair what is lost. A cluster without publishers sends nothing, and
-//! nothing is sent to members that do not understand it.
+//! Each member has one [`DesiredSet`], which only it writes and sends, always in full. A member
+//! with a publisher requests the others' sets. After the first request a member sends every new
+//! version unprompted, and requests continue in order to repair losses. A cluster without
+//! publishers sends nothing, and members without the feature are skipped.
 //!
-//! Of the live members that offer a job, the one with the lowest id does it, unless it does
-//! not reach the provider and another one does.
+//! Of the live members that offer a job, the one with the lowest ID runs it, unless it cannot reach
+//! the provider and another one can.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -35,44 +35,41 @@ use crate::wire::DesiredSetRequest;
 use crate::wire::MAX_VERSION;
 use crate::wire::Message;
 
-/// The statements of all members.
+/// The desired sets of all members and the state of their exchange.
 #[derive(Debug)]
 pub(super) struct DesiredSetExchange {
-    /// Ours.
+    /// This member's desired set.
     own: DesiredSet,
     /// The cached encodings of `own`, by whether the receiver understands provider-specific
     /// properties.
     encoded: BTreeMap<bool, Bytes>,
-    /// Those of the others.
+    /// The desired sets of the other members.
     received: BTreeMap<MemberId, DesiredSet>,
-    /// The members, including this one, whose latest statement exceeded the limits.
+    /// The members, including this one, whose latest desired set exceeded the limits.
     oversized: BTreeSet<MemberId>,
-    /// Who has asked for ours, and how much each may be sent.
+    /// The members that have requested our set, each with its send budget.
     requesters: BTreeMap<MemberId, SendBudget>,
-    /// Members that failed or fell silent: where they were, and when.
+    /// The members that failed or fell silent, with their address and the time.
     missing: BTreeMap<MemberId, (SocketAddr, Instant)>,
-    /// Since when this member offers a job.
+    /// The time since which this member has offered a job.
     offering: Option<Instant>,
-    /// When the others were asked last.
+    /// The time at which the others' sets were last requested.
     requested_at: Option<Instant>,
 }
 
-/// For so long a member that is missing keeps names from being deleted.
+/// The time for which a missing member blocks the deletion of published names.
 pub(crate) const MISSING_GRACE: Duration = Duration::from_hours(1);
 
-/// How often others are asked.
+/// The interval between requests to the other members.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(900);
 
-/// So many of those whose statements are known are asked at a time.
+/// The number of members per round that are queried although we already have their set.
 const REPAIR_FANOUT: usize = 10;
 
-/// How long a first offer waits for the statements of all others.
+/// The maximum time that a first offer waits for the sets of all other members.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-// === impl Statements ===
-
 impl DesiredSetExchange {
-    /// Nobody has said anything.
     pub(super) fn new(me: &MemberId) -> Self {
         Self {
             own: DesiredSet {
@@ -93,14 +90,14 @@ impl DesiredSetExchange {
         }
     }
 
-    /// Has the statements of the others fetched anew.
+    /// Marks the others' sets as outdated, so that they are fetched again.
     pub(super) fn forget(&mut self) {
         for desired_set in self.received.values_mut() {
             desired_set.version = 0;
         }
     }
 
-    /// Gives our statement a version after this one.
+    /// Gives our set the version after `version`.
     fn renew(&mut self, version: u64) {
         self.own.version = (version + 1).min(MAX_VERSION);
         self.encoded.clear();
@@ -108,11 +105,10 @@ impl DesiredSetExchange {
     }
 }
 
-// === impl Ledger ===
-
 impl ReplicationState {
-    /// Says what this member wants and offers; called once a second at least. Nothing is
-    /// `wanted` while its sources are being read: what was said before stands meanwhile.
+    /// Updates this member's desired records and job offers. Must be called at least once per
+    /// second. `wanted` is `None` while sources are still being read, and the previous records then
+    /// stay.
     pub(crate) fn set_desired(
         &mut self,
         wanted: Option<Arc<DesiredBySource>>,
@@ -151,7 +147,8 @@ impl ReplicationState {
         actions
     }
 
-    /// What the publishers of this member have to know.
+    /// Returns the cluster state that this member's publishers need: the others' desired records
+    /// and the leader of each job.
     pub(crate) fn others(&self, now: Instant) -> PeerPublishState {
         let DesiredSetExchange {
             own,
@@ -209,12 +206,12 @@ impl ReplicationState {
         }
     }
 
-    /// Returns the members that have more names to publish than a statement may contain.
+    /// Returns the members that have more names to publish than a desired set may contain.
     pub(crate) fn oversized_desired_sets(&self) -> impl Iterator<Item = &MemberId> {
         self.desired_sets.oversized.iter()
     }
 
-    /// A member asks for our statement.
+    /// Handles a member's request for our desired set.
     pub(super) fn on_desired_set_request(
         &mut self,
         request: &DesiredSetRequest,
@@ -230,7 +227,7 @@ impl ReplicationState {
         }
     }
 
-    /// Takes the statement of a member, without the names that it may not claim.
+    /// Stores a member's desired set, without the names that it may not claim.
     pub(super) fn on_desired_set(&mut self, mut desired_set: DesiredSet) {
         let known = self.desired_sets.received.get(&desired_set.from);
         let is_online = self
@@ -264,7 +261,8 @@ impl ReplicationState {
             .insert(desired_set.from.clone(), desired_set);
     }
 
-    /// Sends our statement to a member. If there is no credit for that, it asks again.
+    /// Sends our desired set to a member if its budget allows. Otherwise the member requests it
+    /// again.
     fn send_desired_set(&mut self, to: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         let Some(member) = self
             .members
@@ -307,7 +305,7 @@ impl ReplicationState {
         }
     }
 
-    /// Asks those whose statements are not known, and some of the others.
+    /// Requests the sets that we lack, and a few others to repair losses.
     fn request_desired_sets(&mut self, now: Instant, actions: &mut ReplicationActions) {
         let all = &mut self.desired_sets;
         if all.offering.is_none() {
@@ -349,14 +347,14 @@ impl ReplicationState {
         }
     }
 
-    /// Notes who is missing, until it says good-bye or is back, as the same process or another.
+    /// Tracks missing members until they send a `Bye` or return, as the same process or a new one.
     fn note_missing(&mut self, now: Instant) {
         let missing = &mut self.desired_sets.missing;
         for (id, member) in &self.members {
             if !member.features.desired_sets || is_alive(member, now) || missing.contains_key(id) {
                 continue;
             }
-            // By the time it is back, it may want names that another member has published for it.
+            // When it returns, it may want names that another member has published for it.
             if let Some(stale) = self.desired_sets.received.get_mut(id) {
                 stale.version = 0;
                 stale.is_complete = false;
@@ -370,14 +368,15 @@ impl ReplicationState {
                 is_alive(member, now)
                     && (other == id || other.name() == id.name() && member.address == *address)
             });
-            // One that stays silent is not missed anew every hour.
+            // Keep the entry of a member that stays silent, so that its grace period does not
+            // restart every hour.
             let is_past = now >= *since + MISSING_GRACE && !self.members.contains_key(id);
             !is_back && !is_past && !self.tombstones.contains(id)
         });
     }
 }
 
-/// Whether a member is there and heard of.
+/// Returns whether a member is online and its heartbeat is current.
 fn is_alive(member: &RemoteMember, now: Instant) -> bool {
     member.is_online() && !member.is_silent(now)
 }

@@ -1,4 +1,4 @@
-//! The lasting faults that the ledger knows of, for problem reports.
+//! Queries for the persistent faults in the replication state, for problem reports.
 
 use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
@@ -8,8 +8,6 @@ use super::member::RemoteMember;
 use super::serve::RejectionCounts;
 use crate::member::MemberId;
 use crate::validate;
-
-// === impl Ledger ===
 
 impl ReplicationState {
     /// Returns the pairs of online members that have the same name.

@@ -1,4 +1,4 @@
-//! Another member, as this one sees it.
+//! The replication state that is kept for each other member.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,101 +10,93 @@ use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::wire::SetVersion;
 
-/// Without a sign of life for so long, a member is not served.
+/// The time without a new heartbeat after which a member's records are not served.
 const LEASE: Duration = Duration::from_secs(30);
 
-/// How long the set of a member that failed is kept, should it come back.
+/// The time for which a failed member's set is kept in case it returns.
 const FAILED_RETENTION: Duration = Duration::from_secs(60);
 
-/// So many former instances can one member have.
+/// Maximum number of previous instances per member.
 pub(super) const MAX_FORMERS: usize = 8;
 
-/// Another member.
+/// The replication state of another member: its presence, heartbeat and record set.
 #[derive(Debug)]
 pub(super) struct RemoteMember {
-    /// Where it is reached.
     pub(super) address: SocketAddr,
-    /// What it understands.
     pub(super) features: ProtocolFeatures,
-    /// Whether it is there.
     pub(super) presence: MemberPresence,
-    /// Since when it has been missing in the roster.
+    /// The time since which the member has been missing from the roster.
     pub(super) missing_since: Option<Instant>,
-    /// Highest heartbeat.
+    /// The highest heartbeat seen.
     pub(super) beat: u64,
-    /// When that was heard.
+    /// The time at which `beat` last advanced.
     pub(super) last_seen: Instant,
-    /// Its records.
     pub(super) set: RemoteRecordSet,
-    /// Whether the table has them.
+    /// Whether the member's records are in the table.
     pub(super) served: bool,
-    /// What is missing of them.
+    /// The pull that is scheduled because a newer version exists.
     pub(super) pending_pull: Option<PendingPull>,
-    /// Its set went beyond the rules: it is not asked for before this.
+    /// Set if the member's set exceeded the limits. It is not pulled again before this time.
     pub(super) refused_until: Option<Instant>,
-    /// Its former instances, which it replaces once its set is complete.
+    /// The member's previous instances, which it replaces once its set is complete.
     pub(super) formers: Vec<MemberId>,
-    /// What it may be sent.
+    /// The rate limit on sets sent to this member.
     pub(super) send_budget: SendBudget,
 }
 
-/// How many octets of sets a member may be sent because somebody asked in its
-/// name. Without a secret that may be anybody: a few octets of asking would
-/// else bring it as many sets as the link carries.
+/// A token bucket that limits the octets of sets sent to a member on request. Without a secret,
+/// anyone can forge requests in its name, and could otherwise use them for traffic amplification.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SendBudget {
-    /// What is left.
+    /// The remaining budget.
     octets: u64,
-    /// When that was reckoned.
+    /// The time of the last refill.
     at: Instant,
 }
 
-/// The most that a member can be sent at once: two of the largest sets.
+/// The capacity of the token bucket: two sets of the maximum size.
 const MAX_BUDGET: u64 = 2 * (MAX_OCTETS as u64 + SET_COST);
 
-/// And so much is added every second.
+/// The refill rate of the token bucket, in octets per second.
 const BUDGET_PER_SECOND: u64 = 1 << 20;
 
-/// A connection costs as much as so many octets.
+/// The fixed cost in octets that is charged for each connection.
 const SET_COST: u64 = 4 << 10;
 
-/// Whether a member is there.
+/// The membership state of another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MemberPresence {
-    /// It is, since then.
+    /// The member has been online since this time.
     Online(Instant),
-    /// It was found dead.
+    /// The member was declared dead.
     Failed {
-        /// When.
+        /// The time of the failure.
         since: Instant,
-        /// Until when its records are kept nevertheless.
+        /// The time until which its records are still served.
         until: Instant,
     },
-    /// It said good-bye; its records are kept until then.
+    /// The member has announced that it is leaving. Its records are served until this time.
     Leaving(Instant),
 }
 
-/// A set that is known to be newer elsewhere.
+/// A scheduled pull of a record set that is known to have a newer version.
 #[derive(Debug)]
 pub(super) struct PendingPull {
-    /// How new.
+    /// The newest known version.
     pub(super) target: SetVersion,
-    /// Since when that is known.
+    /// The time at which the newer version became known.
     pub(super) since: Instant,
-    /// When to ask for it, next.
+    /// The time of the next request.
     pub(super) at: Instant,
-    /// Who said so.
+    /// The member that reported the newer version.
     pub(super) reported_by: Option<MemberId>,
-    /// How often it was asked for.
+    /// The number of requests so far.
     pub(super) tries: u32,
-    /// Whether an answer may be under way.
+    /// Whether a response may be on its way.
     pub(super) is_in_flight: bool,
 }
 
-// === impl Member ===
-
 impl RemoteMember {
-    /// A member that was not known.
     pub(super) fn new(address: SocketAddr, features: ProtocolFeatures, now: Instant) -> Self {
         Self {
             address,
@@ -122,17 +114,16 @@ impl RemoteMember {
         }
     }
 
-    /// Whether it is there.
     pub(super) fn is_online(&self) -> bool {
         matches!(self.presence, MemberPresence::Online(_))
     }
 
-    /// Whether it is there, but nothing was heard of it for too long.
+    /// Returns whether the member is online but its heartbeat has not advanced within the lease.
     pub(super) fn is_silent(&self, now: Instant) -> bool {
         self.is_online() && now.saturating_duration_since(self.last_seen) > LEASE
     }
 
-    /// Whether its records should be served.
+    /// Returns whether the member's records should be served.
     pub(super) fn should_serve(&self, now: Instant) -> bool {
         match self.presence {
             MemberPresence::Online(_) => !self.is_silent(now),
@@ -140,7 +131,7 @@ impl RemoteMember {
         }
     }
 
-    /// Whether nothing needs to be known of it any more.
+    /// Returns whether the member's state can be dropped.
     pub(super) fn is_forgettable(&self, now: Instant) -> bool {
         match self.presence {
             MemberPresence::Online(_) => false,
@@ -149,7 +140,7 @@ impl RemoteMember {
         }
     }
 
-    /// When its presence changes by itself.
+    /// Returns the member's next deadline: the end of its hold time, or its next pull.
     pub(super) fn due(&self) -> Option<Instant> {
         let change = match self.presence {
             MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until)
@@ -163,7 +154,7 @@ impl RemoteMember {
         change.into_iter().chain(pull).min()
     }
 
-    /// Takes a heartbeat.
+    /// Records a heartbeat if it is higher than the last one.
     pub(super) fn on_heartbeat(&mut self, beat: u64, now: Instant) {
         if beat > self.beat {
             self.beat = beat;
@@ -171,7 +162,7 @@ impl RemoteMember {
         }
     }
 
-    /// Its state, for people.
+    /// Returns the member's state as a word for status output.
     pub(super) fn state(&self, now: Instant) -> &'static str {
         match self.presence {
             MemberPresence::Online(_) if self.is_silent(now) => "silent",
@@ -182,10 +173,7 @@ impl RemoteMember {
     }
 }
 
-// === impl Credit ===
-
 impl SendBudget {
-    /// All that there can be.
     pub(super) fn full(now: Instant) -> Self {
         Self {
             octets: MAX_BUDGET,
@@ -193,8 +181,8 @@ impl SendBudget {
         }
     }
 
-    /// Takes what it costs to send a set of so many octets; false if there is
-    /// not enough left.
+    /// Charges the cost of sending a set of `octets`. Returns `false` if the budget is
+    /// insufficient.
     pub(super) fn try_spend(&mut self, octets: usize, now: Instant) -> bool {
         let passed = now.saturating_duration_since(self.at).as_millis();
         let earned = u64::try_from(passed)

@@ -1,4 +1,4 @@
-//! What a ledger takes and gives.
+//! The inputs and outputs of the replication state machine.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,162 +10,147 @@ use portolan_table::RecordRow;
 use crate::member::MemberId;
 use crate::versions::ZoneVersion;
 
-/// A source of this member, and its records from now on.
+/// The new records of one of this member's sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LocalChange {
-    /// Number of the source, given by the shell: never reused within a process.
+    /// The source's key, assigned by the caller and never reused within a process.
     pub(crate) key: u64,
-    /// What the source is, for people.
+    /// A human-readable description of the source.
     pub(crate) origin: Arc<str>,
-    /// All its records; none withdraws it.
+    /// All records of the source. Empty withdraws it.
     pub(crate) rows: Vec<RecordRow>,
 }
 
-/// What a source of another member asserts from now on, for the table.
+/// The new records of another member's source, to be applied to the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RemoteChange {
-    /// The member.
     pub(crate) member: MemberId,
-    /// Number of the source at the member.
+    /// The source's key at that member.
     pub(crate) key: u64,
-    /// What the source is, for people.
+    /// A human-readable description of the source.
     pub(crate) origin: Arc<str>,
-    /// All its records; none withdraws it.
+    /// All records of the source. Empty withdraws it.
     pub(crate) rows: Vec<RecordRow>,
 }
 
-/// What is to be done.
+/// The work that the caller must carry out after the replication state machine has handled an
+/// input.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicationActions {
-    /// Tell the table.
+    /// Changes to apply to the record table.
     pub(crate) changes: Vec<RemoteChange>,
-    /// Send to one member.
+    /// Messages to send to single members.
     pub(crate) sends: Vec<OutgoingMessage>,
-    /// Gossip to all members: each message of
-    /// [`MAX_GOSSIP`](super::MAX_GOSSIP) octets at most.
+    /// Messages to gossip to all members, each at most [`MAX_GOSSIP`](super::MAX_GOSSIP) octets
+    /// long.
     pub(crate) gossip: Vec<Bytes>,
-    /// Log and count.
+    /// Notices to log and count.
     pub(crate) notices: Vec<ReplicationNotice>,
-    /// Versions of zones that another member has told, and its name.
+    /// Zone versions that other members have announced, each with the member's name.
     pub(crate) versions: Vec<(Arc<str>, ZoneVersion)>,
 }
 
 /// A message to one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OutgoingMessage {
-    /// The member.
     pub(crate) to: MemberId,
-    /// Its address.
     pub(crate) address: SocketAddr,
-    /// Whether it goes over TCP; else it is one datagram that may be lost.
+    /// Whether to use TCP rather than a single datagram that may be lost.
     pub(crate) reliable: bool,
-    /// The message.
     pub(crate) octets: Bytes,
 }
 
-/// What people, or metrics, want to know.
+/// A replication event to log or count in metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub(crate) enum ReplicationNotice {
-    /// A member is there.
+    /// A member has joined.
     Joined(MemberId, SocketAddr),
-    /// A member said good-bye.
+    /// A member has announced that it is leaving.
     Left(MemberId),
-    /// A member was found dead.
+    /// A member was declared dead.
     Failed(MemberId),
     /// The records of a member are no longer served.
     Withdrawn {
-        /// The member.
         member: MemberId,
-        /// How many records it had.
+        /// The number of records withdrawn.
         records: usize,
-        /// Why.
         why: WithdrawalReason,
     },
-    /// Two members have one name.
+    /// Two members have the same name.
     NameClash(MemberId, MemberId),
-    /// A set was behind; now it has caught up.
+    /// Our copy of a record set has caught up with the newest known version.
     Converged {
-        /// The member it belongs to.
+        /// The owner of the set.
         member: MemberId,
-        /// How long it was known to be behind.
+        /// The time for which the copy was known to be outdated.
         lag: Duration,
     },
-    /// A message could not be read, or says what it may not.
+    /// A message was malformed or violated the protocol.
     BadMessage(&'static str),
-    /// Records of a member were ignored, and why.
+    /// Records of a member were rejected.
     Refused {
-        /// The member.
         member: MemberId,
-        /// How many.
+        /// The number of rejected records.
         records: usize,
-        /// Why.
         why: &'static str,
     },
-    /// Our own records exceed what a member may have, or do so no longer.
+    /// The number of our own records that exceed the per-member limit has changed.
     TooMany {
-        /// So many are not shared,
+        /// The number of records that are not shared.
         unshared: usize,
-        /// so many are,
+        /// The number of records that are shared.
         shared: usize,
-        /// and so many may be.
+        /// The limit on shared records.
         limit: usize,
         /// One of the sources that are not shared.
         source: Option<Arc<str>>,
     },
-    /// Counted only: a delta that came out of order.
+    /// A delta arrived out of order. Only counted.
     Gap,
-    /// Counted only: a set was asked for.
+    /// A pull request was sent. Only counted.
     Pull,
-    /// Counted only: somebody asked for sets too often.
+    /// A pull request was dropped by the rate limit. Only counted.
     PullRefused,
-    /// Counted only: a digest was sent.
+    /// A digest was sent. Only counted.
     Digest,
-    /// Another instance of this member was heard of, with a higher version
-    /// than we ever wrote: our epoch has moved on.
+    /// Another member has a higher version of our set than we ever wrote, so we have moved to a new
+    /// epoch.
     EpochAdvanced,
 }
 
-/// Why the records of a member are no longer served.
+/// The reason why a member's records are no longer served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WithdrawalReason {
-    /// It left.
     Left,
-    /// It failed.
     Failed,
-    /// It was restarted.
+    /// The member was restarted, and its new instance has taken over.
     Replaced,
-    /// Nothing new was heard of it for too long.
+    /// The member's heartbeat has not advanced for too long.
     Silent,
 }
 
-/// A member as this one sees it, for people.
+/// A snapshot of one member's replication status, for status output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MemberView {
-    /// The member.
     pub(crate) id: MemberId,
-    /// Where it is reached.
     pub(crate) address: Option<SocketAddr>,
-    /// What is known of it: `self`, `alive`, `leaving`, `failed`, `silent`.
+    /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
     pub(crate) state: &'static str,
-    /// Epoch of its set.
     pub(crate) epoch: u64,
-    /// Version of its set.
     pub(crate) version: u64,
-    /// Its records.
+    /// The number of the member's records.
     pub(crate) records: usize,
-    /// Whether its records are served.
+    /// Whether the member's records are served.
     pub(crate) served: bool,
-    /// Whether none of the records that it has may be.
+    /// Whether the member has records and all of them are rejected.
     pub(crate) is_ignored: bool,
-    /// Whether its first sync is over.
+    /// Whether the member's first sync has finished.
     pub(crate) complete: bool,
 }
 
-// === impl Withdrawal ===
-
 impl WithdrawalReason {
-    /// In a word, for people and metrics.
+    /// Returns the reason as a word for logs and metric labels.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Left => "left",

@@ -1,4 +1,4 @@
-//! The records of this member.
+//! This member's own record set.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,50 +20,48 @@ use crate::wire::SetChange;
 use crate::wire::SetVersion;
 use crate::wire::SourceRecords;
 
-/// Changes that follow one another faster than this go out together.
+/// The minimum interval between announcements. Changes within it are sent together.
 const COALESCE_INTERVAL: Duration = Duration::from_millis(20);
 
-/// If more changes than this are pending, the others pull the set.
+/// With more pending changes than this, other members pull the whole set instead of receiving
+/// deltas.
 const MAX_PENDING: usize = 300;
 
-/// The set of this member, and what has not been told of it yet.
+/// This member's record set, with the changes that have not been announced yet.
 ///
-/// What goes beyond the rules waits outside the set, until others have gone.
+/// Sources that exceed the limits wait outside the set until there is room.
 #[derive(Debug)]
 pub(super) struct LocalRecordSet {
-    /// Where it is.
+    /// The current epoch and version.
     stamp: SetVersion,
     /// Whether the first sync is over.
     complete: bool,
-    /// What is shared.
+    /// The sources in the set, by key.
     shared: BTreeMap<u64, SourceRecords>,
-    /// What is not, for want of room.
+    /// The sources that do not fit within the limits, by key.
     waiting: BTreeMap<u64, SourceRecords>,
-    /// Number of the records shared.
+    /// The number of shared records.
     records: usize,
-    /// Their octets.
+    /// The wire size of the shared records, in octets.
     weight: usize,
-    /// So many records may be shared.
+    /// The limit on `records`.
     max_records: usize,
-    /// So many octets may they have.
+    /// The limit on `weight`.
     max_weight: usize,
-    /// Changes that have not been told, encoded; the last makes the present
-    /// version. None if there are too many.
+    /// The encoded changes that are not announced yet; the last one produces the current version.
+    /// `None` if other members must pull the whole set.
     pending: Option<Vec<Vec<u8>>>,
-    /// What it takes to understand them.
+    /// The features that a member needs to understand the pending changes.
     needed: ProtocolFeatures,
-    /// When they are told.
+    /// The time to announce the pending changes.
     flush_at: Option<Instant>,
-    /// When changes were last told.
+    /// The time of the last announcement.
     flushed: Option<Instant>,
-    /// The snapshot of the present version, once it was asked for.
+    /// The cached snapshot message of the current version.
     snapshot: Option<Bytes>,
 }
 
-// === impl OwnSet ===
-
 impl LocalRecordSet {
-    /// A set without records.
     pub(super) fn new(rules: &ReplicationRules) -> Self {
         Self {
             stamp: SetVersion {
@@ -85,43 +83,41 @@ impl LocalRecordSet {
         }
     }
 
-    /// Where the set is.
     pub(super) fn stamp(&self) -> SetVersion {
         self.stamp
     }
 
-    /// How many records it has.
+    /// Returns the number of shared records.
     pub(super) fn records(&self) -> usize {
         self.records
     }
 
-    /// How many records there is no room for.
+    /// Returns the number of records that do not fit within the limits.
     pub(super) fn waiting(&self) -> usize {
         self.waiting.values().map(|source| source.rows.len()).sum()
     }
 
-    /// One of the sources that there is no room for.
+    /// Returns the description of one source that does not fit within the limits.
     pub(super) fn first_waiting(&self) -> Option<Arc<str>> {
         let first = self.waiting.values().next();
         first.map(|source| Arc::clone(&source.origin))
     }
 
-    /// How many records it may have.
+    /// Returns the limit on shared records.
     pub(super) fn limit(&self) -> usize {
         self.max_records
     }
 
-    /// Whether the first sync is over.
     pub(super) fn is_complete(&self) -> bool {
         self.complete
     }
 
-    /// When to tell of changes.
+    /// Returns the time to announce the pending changes, if there are any.
     pub(super) fn flush_at(&self) -> Option<Instant> {
         self.flush_at
     }
 
-    /// A source has these records from now on. What waits is not looked at: see
+    /// Replaces the records of a source. Does not reconsider waiting sources: see
     /// [`admit`](Self::admit).
     pub(super) fn put(&mut self, key: u64, source: SourceRecords, now: Instant) {
         if source.rows.is_empty() {
@@ -138,7 +134,7 @@ impl LocalRecordSet {
         }
     }
 
-    /// The first sync is over.
+    /// Marks the first sync as finished.
     pub(super) fn set_complete(&mut self, now: Instant) {
         if !self.complete {
             self.complete = true;
@@ -146,7 +142,7 @@ impl LocalRecordSet {
         }
     }
 
-    /// Changes how much may be shared.
+    /// Applies new limits, moving sources out of or into the set as needed.
     pub(super) fn set_rules(&mut self, rules: &ReplicationRules, now: Instant) {
         self.max_records = rules.max_records.min(MAX_ROWS);
         self.max_weight = rules.max_octets;
@@ -169,8 +165,8 @@ impl LocalRecordSet {
         self.admit(now);
     }
 
-    /// Takes what waits into the set, as far as there is room: one that is too
-    /// large alone does not keep out those behind it.
+    /// Moves all waiting sources that fit into the set. An oversized source does not block later
+    /// ones.
     pub(super) fn admit(&mut self, now: Instant) {
         let fits = |(key, source): &(&u64, &SourceRecords)| self.has_room(**key, source);
         if self.records >= self.max_records || !self.waiting.iter().any(|entry| fits(&entry)) {
@@ -185,8 +181,8 @@ impl LocalRecordSet {
         }
     }
 
-    /// Someone has a newer set of ours than we do: leaves its epoch behind.
-    /// False if there is no later epoch.
+    /// Moves to an epoch after that of `seen`, because a peer has a newer version of our set than
+    /// we do. Returns `false` if the epochs are exhausted.
     pub(super) fn advance_epoch(&mut self, seen: SetVersion, now: Instant) -> bool {
         let epoch = seen.epoch.max(self.stamp.epoch) + 1;
         if epoch > MAX_EPOCH {
@@ -199,15 +195,16 @@ impl LocalRecordSet {
         true
     }
 
-    /// The set is another member's from now on: nobody knows anything of it.
+    /// Schedules a full announcement, because the set now belongs to a new member ID that no peer
+    /// knows.
     pub(super) fn reannounce(&mut self, now: Instant) {
         self.snapshot = None;
         self.pending = None;
         self.flush_at = Some(now);
     }
 
-    /// The messages that tell what changed; if not all members would understand
-    /// that, each has to pull what it does.
+    /// Returns the delta messages for the pending changes. If not all members support them, returns
+    /// only a version announcement, so that each member pulls what it understands.
     pub(super) fn flush(
         &mut self,
         me: &MemberId,
@@ -233,7 +230,7 @@ impl LocalRecordSet {
         packed.unwrap_or_else(|| vec![deltas.announce(version)])
     }
 
-    /// The set as a message, as far as a member with these features can be told of it.
+    /// Encodes the set as a snapshot message for a member with these features.
     pub(super) fn snapshot(&mut self, me: &MemberId, features: ProtocolFeatures) -> Bytes {
         let encode = |sources: &BTreeMap<u64, SourceRecords>| {
             let entries = sources.iter().map(|(key, source)| (*key, source));
@@ -245,7 +242,7 @@ impl LocalRecordSet {
         }
     }
 
-    /// Whether a source would fit into the set.
+    /// Returns whether a source would fit within the limits.
     fn has_room(&self, key: u64, source: &SourceRecords) -> bool {
         let (records, weight) = match self.shared.get(&key) {
             Some(before) => (before.rows.len(), before.encoded_size()),
@@ -255,7 +252,7 @@ impl LocalRecordSet {
             && self.weight - weight + source.encoded_size() <= self.max_weight
     }
 
-    /// Takes a source into the set.
+    /// Adds a source to the set, replacing any with the same key.
     fn share(&mut self, key: u64, source: SourceRecords, now: Instant) {
         self.records += source.rows.len();
         self.weight += source.encoded_size();
@@ -268,7 +265,7 @@ impl LocalRecordSet {
         self.write(&op, now);
     }
 
-    /// Takes a source out of the set.
+    /// Removes a source from the set and returns it.
     fn remove(&mut self, key: u64, now: Instant) -> Option<SourceRecords> {
         let before = self.shared.remove(&key)?;
         self.records -= before.rows.len();
@@ -277,7 +274,7 @@ impl LocalRecordSet {
         Some(before)
     }
 
-    /// Notes a change that was made.
+    /// Increments the version and queues the change for announcement.
     fn write(&mut self, op: &SetChange, now: Instant) {
         self.stamp.version += 1;
         self.snapshot = None;

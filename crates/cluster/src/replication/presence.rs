@@ -1,4 +1,4 @@
-//! Who is there.
+//! Handles members that join, leave, fail or restart.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,27 +20,25 @@ use crate::wire::LeaveNotice;
 use crate::wire::Message;
 use crate::wire::RestartNotice;
 
-/// A member that is missing in the roster for so long has left.
+/// A member that is missing from the roster for this long is treated as failed.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Longest time that the records of a member that left are kept.
+/// The maximum time for which the records of a departed member are kept.
 const MAX_HOLD: Duration = Duration::from_secs(60);
 
-/// A member that is found dead so soon after it was heard may be alive: a member that
-/// was cut off comes back with verdicts on all others, and memberlist believes them.
+/// A member that is declared dead this soon after a heartbeat may still be alive: a member that
+/// returns from a partition declares all others dead, and memberlist believes it.
 const FALSE_FAILURE_WINDOW: Duration = Duration::from_secs(3);
 
-/// A member that is alive has refuted its death within this.
+/// The time within which a live member refutes a report of its death.
 const REFUTATION_TIME: Duration = Duration::from_millis(1_500);
 
-/// For so long others are told that a former instance is no more. Until then
-/// they have found out themselves.
+/// The time for which the replacement of a previous instance is announced. After that, others have
+/// detected it themselves.
 const RESTART_ANNOUNCE_PERIOD: Duration = Duration::from_secs(15);
 
-// === impl Ledger ===
-
 impl ReplicationState {
-    /// A member is there.
+    /// Handles a join event from the membership layer.
     pub(crate) fn joined(
         &mut self,
         id: MemberId,
@@ -54,14 +52,14 @@ impl ReplicationState {
         actions
     }
 
-    /// A member is there no more.
+    /// Handles a leave or failure event from the membership layer.
     pub(crate) fn left(&mut self, id: MemberId, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.on_left(&id, now, &mut actions);
         actions
     }
 
-    /// The members that are there, all of them: tells what events left out.
+    /// Reconciles with the full list of online members, to correct for lost events.
     pub(crate) fn roster(
         &mut self,
         online: &[(MemberId, SocketAddr, ProtocolFeatures)],
@@ -90,9 +88,9 @@ impl ReplicationState {
         actions
     }
 
-    /// A member was spoken of: if it is there, word of that is on its way.
+    /// Records that a peer mentioned an unknown member, whose join event is probably on its way.
     pub(super) fn await_member(&mut self, id: &MemberId, now: Instant) {
-        // Who has our name is most likely a former life of ours.
+        // A member with our name is most likely a previous instance of this one.
         let is_new = !self.members.contains_key(id)
             && !self.tombstones.contains(id)
             && id.name() != self.me.name();
@@ -101,7 +99,7 @@ impl ReplicationState {
         }
     }
 
-    /// A member is there: perhaps a new one.
+    /// Marks a member as online, adding it if it is new.
     fn on_joined(
         &mut self,
         id: MemberId,
@@ -131,7 +129,7 @@ impl ReplicationState {
                 .push(ReplicationNotice::Joined(id.clone(), address));
             serve::reconcile(&id, member, &self.rules, now, actions);
             if member.set.is_known() {
-                // Answered only if there is something newer.
+                // The pull is answered only if there is a newer version.
                 self.send_pull(&id, id.clone(), address, actions);
             }
         } else if self.make_room() {
@@ -147,14 +145,14 @@ impl ReplicationState {
             ));
             return;
         }
-        // A former life of ours has nothing to say any more.
+        // Do not pull from a previous instance of this member.
         if id.name() != self.me.name() || self.address != Some(address) {
             self.schedule_first_pull(&id, now);
         }
         self.answer_early_pulls(&id, address, now, actions);
     }
 
-    /// A member is there no more, and said nothing.
+    /// Marks a member as failed, because it disappeared without a `LeaveNotice`.
     fn on_left(&mut self, id: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         let Some(member) = self.members.get_mut(id).filter(|member| member.is_online()) else {
             return;
@@ -174,7 +172,7 @@ impl ReplicationState {
         serve::reconcile(id, member, &self.rules, now, actions);
     }
 
-    /// A member says good-bye.
+    /// Handles a member's announcement that it is leaving.
     pub(super) fn on_bye(
         &mut self,
         bye: &LeaveNotice,
@@ -183,7 +181,7 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         let id = &bye.owner;
-        // What is said of us may be an echo of a former life, never ours.
+        // A `LeaveNotice` with our ID cannot be current, so it is ignored.
         if *id == self.me || !self.tombstones.insert(id, now) {
             return;
         }
@@ -207,7 +205,7 @@ impl ReplicationState {
         self.settle_all(now, actions);
     }
 
-    /// A member says that another is its former instance.
+    /// Handles a member's announcement that it replaces a previous instance.
     pub(super) fn on_restarted(
         &mut self,
         restarted: RestartNotice,
@@ -232,8 +230,7 @@ impl ReplicationState {
         }
     }
 
-    /// Withdraws the former instances of a member, if it has all records that
-    /// it will have.
+    /// Withdraws a member's previous instances once its first sync has finished.
     pub(super) fn replace_by(
         &mut self,
         id: &MemberId,
@@ -250,8 +247,8 @@ impl ReplicationState {
         }
     }
 
-    /// Withdraws our former instances, once we have all records that we will
-    /// have, and tells others of them.
+    /// Withdraws our previous instances and announces their replacement, once our first sync has
+    /// finished.
     pub(super) fn replace_formers(&mut self, now: Instant, actions: &mut ReplicationActions) {
         let Some(address) = self.address.filter(|_| self.own.is_complete()) else {
             return;
@@ -273,7 +270,7 @@ impl ReplicationState {
         }
     }
 
-    /// Tells others once more of our former instances.
+    /// Repeats the announcements of our previous instances.
     pub(super) fn announce_restarts(&mut self, now: Instant, actions: &mut ReplicationActions) {
         self.formers.retain(|_, until| now < *until);
         for former in self.formers.keys() {
@@ -281,9 +278,8 @@ impl ReplicationState {
         }
     }
 
-    /// Tells of members that have had one name for some time. A restart at
-    /// another address is over before that; one at the same address may take
-    /// longer to be noticed, and is none of it.
+    /// Reports members that have had the same name for some time. A restart at another address is
+    /// over by then. Members at the same address are a restart, not a collision.
     pub(super) fn report_name_clashes(&mut self, now: Instant, actions: &mut ReplicationActions) {
         let settled = |(id, member): (&MemberId, &RemoteMember)| match member.presence {
             MemberPresence::Online(since)
@@ -295,7 +291,8 @@ impl ReplicationState {
         };
         let mut ids: Vec<_> = self.members.iter().filter_map(settled).collect();
         ids.push((self.me.clone(), self.address));
-        // Ids begin with the name, but `a#` and `a-b#` may stand between.
+        // Sort by name explicitly: IDs begin with the name, but other IDs may sort between two with
+        // the same name.
         ids.sort_by(|(a, _), (b, _)| (a.name(), a).cmp(&(b.name(), b)));
         for ((one, here), (other, there)) in ids.iter().zip(ids.iter().skip(1)) {
             let pair = (one.clone(), other.clone());
@@ -311,7 +308,7 @@ impl ReplicationState {
         }
     }
 
-    /// Withdraws a member that another process has taken the place of.
+    /// Withdraws a member that a new process has replaced.
     fn replace(&mut self, former: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         if let Some(mut member) = self.members.remove(former) {
             serve::withdraw(former, &mut member, WithdrawalReason::Replaced, actions);
@@ -319,7 +316,7 @@ impl ReplicationState {
         }
     }
 
-    /// Tells others of a former instance.
+    /// Gossips that this member replaces `former`.
     fn announce_restart(&self, former: &MemberId, actions: &mut ReplicationActions) {
         if !self.has_left {
             let message = Message::Restarted(RestartNotice {
@@ -330,7 +327,7 @@ impl ReplicationState {
         }
     }
 
-    /// Makes room for one more member; false if there is none.
+    /// Evicts an offline member if the limit is reached. Returns `false` if there is still no room.
     fn make_room(&mut self) -> bool {
         if self.members.len() < MAX_MEMBERS {
             return true;
@@ -342,8 +339,8 @@ impl ReplicationState {
     }
 }
 
-/// Members of one name are told of when both have been there for so long.
+/// The time for which two members with the same name must both be online before they are reported.
 const CLASH_REPORT_DELAY: Duration = Duration::from_secs(10);
 
-/// So many pairs of members are told of.
+/// Maximum number of reported name collisions.
 const MAX_CLASHES: usize = 1_024;

@@ -1,4 +1,4 @@
-//! What other members say.
+//! Handles replication messages from other members.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,10 +20,8 @@ use crate::wire::SetSnapshot;
 use crate::wire::SetVersion;
 use crate::wire::ZoneAnnouncement;
 
-// === impl Ledger ===
-
 impl ReplicationState {
-    /// Takes a message, whichever way it came.
+    /// Handles a message from any transport.
     pub(crate) fn receive(&mut self, octets: &[u8], now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         let Some(octets) = wire::skip_unknown_kinds(octets) else {
@@ -52,7 +50,7 @@ impl ReplicationState {
         actions
     }
 
-    /// Takes changes of a set.
+    /// Applies or buffers a delta, and relays it if it is new.
     fn on_delta(
         &mut self,
         delta: Delta,
@@ -61,7 +59,8 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         if octets.len() > MAX_GOSSIP {
-            // What comes too early is held: no more than members send.
+            // Early deltas are buffered, so reject any that is larger than a real member would
+            // send.
             let problem = "a delta exceeds the size limit";
             actions.notices.push(ReplicationNotice::BadMessage(problem));
             return;
@@ -114,7 +113,7 @@ impl ReplicationState {
         self.relay(octets, actions);
     }
 
-    /// Takes a whole set.
+    /// Applies a snapshot of a whole set.
     fn on_snapshot(
         &mut self,
         snapshot: SetSnapshot,
@@ -147,7 +146,7 @@ impl ReplicationState {
         }
     }
 
-    /// Takes the versions of zones that a member has.
+    /// Handles the zone versions that a member announces.
     fn on_zones(&self, zones: ZoneAnnouncement, actions: &mut ReplicationActions) {
         let allowed = &self.rules.allowed_zones;
         let is_online = |member: &super::member::RemoteMember| member.is_online();
@@ -164,7 +163,8 @@ impl ReplicationState {
         }
     }
 
-    /// Takes what a member has.
+    /// Compares a digest with our copies, schedules pulls, and replies with the sets that we have
+    /// in a newer version.
     fn on_digest(&mut self, digest: Digest, now: Instant, actions: &mut ReplicationActions) {
         let Digest {
             from,
@@ -214,9 +214,8 @@ impl ReplicationState {
         }
     }
 
-    /// Some of our own records are somewhere in a version that we never wrote:
-    /// this machine was restored to an earlier state. What others have is to be
-    /// replaced as a whole.
+    /// Checks a version of our own set that a peer reports. One that we never wrote means that this
+    /// machine was restored to an earlier state, so a new epoch must replace all copies.
     pub(super) fn check_own_version(
         &mut self,
         seen: SetVersion,
@@ -236,7 +235,7 @@ impl ReplicationState {
         }
     }
 
-    /// Some changes of a set were taken.
+    /// Updates the table and the pending pull after changes to a set were applied.
     fn on_applied(
         &mut self,
         id: &MemberId,

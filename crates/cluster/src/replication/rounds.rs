@@ -1,4 +1,4 @@
-//! What is done in time: heartbeats, digests, pulls.
+//! The periodic work of replication: heartbeats, digests and pulls.
 
 use std::time::Duration;
 use std::time::Instant;
@@ -21,53 +21,51 @@ use crate::wire::SetVersion;
 /// The reason for refusing a set that exceeds the limits.
 pub(crate) const TOO_MANY_RECORDS: &str = "more records than a member may have";
 
-/// Between two heartbeats, each with a digest.
+/// The interval between heartbeats, each of which is sent with a digest.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// So many members get a digest with each heartbeat.
+/// The number of members that get a digest with each heartbeat.
 const DIGEST_TARGETS: usize = 2;
 
-/// A delta may fill a gap, or overtake a digest, within this.
+/// The time to wait before a pull, in case the missing delta is still on its way.
 const DELTA_TIMEOUT: Duration = Duration::from_millis(150);
 
-/// Spreads what many members do for one reason, in milliseconds.
+/// The maximum random delay in milliseconds that keeps members from reacting all at once.
 const MAX_JITTER_MS: u64 = 50;
 
-/// An answer to a pull takes no longer than this.
+/// The time after which an unanswered pull is repeated.
 const PULL_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// Between an answer and the next pull of a set that has moved on since.
+/// The delay between a snapshot and the next pull of a set that has advanced since.
 const REPULL_DELAY: Duration = Duration::from_millis(100);
 
-/// After so many pulls without an answer the next digest has to say again that
-/// there is something.
+/// The number of unanswered pulls after which pulling stops until the next digest shows a newer
+/// version.
 const MAX_TRIES: u32 = 8;
 
-/// A set beyond the rules is left alone for so long.
+/// The time for which a set that exceeds the limits is not pulled again.
 const OVERSIZED_BACKOFF: Duration = Duration::from_secs(30);
 
-/// For so long a member that was spoken of may turn out to be there.
+/// The time to wait for the join event of a member that a peer has mentioned.
 const AWAIT_JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// So many pulls of members that are not known yet are kept,
+/// Maximum number of buffered pulls from members that are not known yet.
 const MAX_EARLY_PULLS: usize = 64;
 
-/// for so long.
+/// The time for which a pull from an unknown member is buffered.
 const EARLY_PULL_TTL: Duration = Duration::from_secs(3);
 
-/// How long to wait with a pull.
+/// The delay before a pull is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PullDelay {
-    /// Nothing else will bring what is missing.
+    /// Only jitter, because nothing else will deliver the missing changes.
     Short,
-    /// It may be under way.
+    /// A longer wait, because the missing delta may be on its way.
     Long,
 }
 
-// === impl Ledger ===
-
 impl ReplicationState {
-    /// The heart beats.
+    /// Advances the heartbeat, sends digests and expires old state.
     pub(super) fn beat_now(&mut self, now: Instant, actions: &mut ReplicationActions) {
         self.beat_at = (self.beat_at + HEARTBEAT_INTERVAL).max(now + HEARTBEAT_INTERVAL / 2);
         self.tombstones.expire(now);
@@ -88,19 +86,20 @@ impl ReplicationState {
         }
     }
 
-    /// Somebody heard a later heartbeat of ours than we remember.
+    /// Moves our heartbeat past one that a peer has seen.
     pub(super) fn catch_up_beat(&mut self, seen: u64) {
         self.beat = (seen + 1).min(MAX_VERSION);
     }
 
-    /// Brings the table in line with what should be served now.
+    /// Serves or withdraws each member's records according to its current presence.
     pub(super) fn settle_all(&mut self, now: Instant, actions: &mut ReplicationActions) {
         for (id, member) in &mut self.members {
             serve::reconcile(id, member, &self.rules, now, actions);
         }
     }
 
-    /// Notes that a set is newer elsewhere; false if that is nothing new.
+    /// Schedules a pull because a newer version of a set exists. Returns `false` if that was
+    /// already known.
     pub(super) fn note_behind(
         &mut self,
         id: &MemberId,
@@ -114,7 +113,7 @@ impl ReplicationState {
             PullDelay::Short => now + jitter,
             PullDelay::Long => now + DELTA_TIMEOUT + jitter,
         };
-        // The owner is asked anyway: a third may be reached when it is not.
+        // The owner is queried anyway. A third member may be reachable when the owner is not.
         let reported_by = reported_by.filter(|reported_by| *reported_by != id);
         let Some(member) = self.members.get_mut(id) else {
             return false;
@@ -144,7 +143,7 @@ impl ReplicationState {
         is_newer
     }
 
-    /// Asks for the set of a member of which nothing is known.
+    /// Schedules the first pull of a member's set, unless we already have it.
     pub(super) fn schedule_first_pull(&mut self, id: &MemberId, now: Instant) {
         let is_known = |member: &super::member::RemoteMember| member.set.is_known();
         if !self.members.get(id).is_none_or(is_known) {
@@ -156,7 +155,7 @@ impl ReplicationState {
         }
     }
 
-    /// Asks for the sets that are known to be newer elsewhere.
+    /// Sends all pulls that are due.
     pub(super) fn pull_due(&mut self, now: Instant, actions: &mut ReplicationActions) {
         let is_due = |pending: &&mut PendingPull| pending.at <= now;
         let mut pulls = Vec::new();
@@ -179,7 +178,7 @@ impl ReplicationState {
         }
         for (owner, reported_by) in pulls {
             let features = self.members.get(&owner).map(|member| member.features);
-            // Who understands less than the owner was told less of the set.
+            // A member with fewer features than the owner has an incomplete copy of the set.
             let has_all = |member: &super::member::RemoteMember| {
                 member.is_online() && features.is_some_and(|all| member.features.contains(all))
             };
@@ -191,7 +190,7 @@ impl ReplicationState {
         }
     }
 
-    /// A snapshot was taken. If there is still something newer, asks for it.
+    /// Schedules another pull if a received snapshot is still not the newest version.
     pub(super) fn on_answered(&mut self, id: &MemberId, now: Instant) {
         let Some(member) = self.members.get_mut(id) else {
             return;
@@ -203,7 +202,7 @@ impl ReplicationState {
         }
     }
 
-    /// A set goes beyond the rules: it is left alone for some time.
+    /// Stops pulling an oversized set for a while, and reports it.
     pub(super) fn on_refused(
         &mut self,
         id: MemberId,
@@ -223,7 +222,7 @@ impl ReplicationState {
         });
     }
 
-    /// Asks `to` for the set of `owner`.
+    /// Requests the set of `owner` from the member `to`.
     pub(super) fn send_pull(
         &self,
         owner: &MemberId,
@@ -248,7 +247,7 @@ impl ReplicationState {
         });
     }
 
-    /// A member asks for a set.
+    /// Handles a pull request.
     pub(super) fn on_pull(
         &mut self,
         pull: PullRequest,
@@ -263,7 +262,7 @@ impl ReplicationState {
                 let address = member.address;
                 self.answer(&pull, address, now, actions);
             }
-            // It knows of us before we know of it.
+            // The sender has learned of us before we have learned of it.
             _ if !self.tombstones.contains(&pull.from) => {
                 if self.early_pulls.len() >= MAX_EARLY_PULLS {
                     self.early_pulls.pop_front();
@@ -274,7 +273,7 @@ impl ReplicationState {
         }
     }
 
-    /// Answers a member that asked before we heard that it joined.
+    /// Answers the pulls that a member sent before its join event arrived.
     pub(super) fn answer_early_pulls(
         &mut self,
         from: &MemberId,
@@ -292,8 +291,7 @@ impl ReplicationState {
         }
     }
 
-    /// Sends a set to who asked for it, if we have it newer and it was not sent
-    /// too much.
+    /// Sends the requested set if our version is newer and the requester's budget allows it.
     fn answer(
         &mut self,
         pull: &PullRequest,
@@ -323,7 +321,7 @@ impl ReplicationState {
             return;
         };
         if !requester.send_budget.try_spend(octets.len(), now) {
-            // Whoever asked in earnest asks again.
+            // A legitimate requester will retry.
             actions.notices.push(ReplicationNotice::PullRefused);
             return;
         }
@@ -336,12 +334,11 @@ impl ReplicationState {
     }
 }
 
-/// When the heart beats for the first time.
+/// Returns a random delay before the first heartbeat.
 pub(super) fn first_beat(rng: &mut SmallRng) -> Duration {
     HEARTBEAT_INTERVAL.mul_f64(rng.random())
 }
 
-/// A little time.
 fn jitter(rng: &mut SmallRng) -> Duration {
     Duration::from_millis(rng.random_range(0..=MAX_JITTER_MS))
 }

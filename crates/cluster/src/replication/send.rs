@@ -1,4 +1,4 @@
-//! What is told to other members.
+//! Builds the replication messages that are sent to other members.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -19,16 +19,14 @@ use crate::wire::DigestEntry;
 use crate::wire::Message;
 use crate::wire::ZoneAnnouncement;
 
-/// To so many members a change is told directly; the others hear by gossip.
+/// The number of members that get a change directly. The others get it by gossip.
 const EAGER_FANOUT: usize = 10;
 
-/// So many versions of zones fit a datagram, however long the names are.
+/// The number of zone versions that always fit into one datagram.
 const VERSIONS_PER_MESSAGE: usize = 4;
 
-// === impl Ledger ===
-
 impl ReplicationState {
-    /// Tells what changed in our set, if it is time to.
+    /// Announces the pending changes to our set, if that is due.
     pub(super) fn flush(&mut self, now: Instant, actions: &mut ReplicationActions) {
         if self.has_left || self.own.flush_at().is_none_or(|at| at > now) {
             return;
@@ -52,8 +50,8 @@ impl ReplicationState {
         actions.gossip.extend(deltas);
     }
 
-    /// Tells members which versions of zones we have, as far as they understand that. What
-    /// is lost is told again.
+    /// Sends our zone versions to members that support them. Loss is repaired by later
+    /// announcements.
     pub(crate) fn announce_versions(
         &mut self,
         versions: &[ZoneVersion],
@@ -84,7 +82,7 @@ impl ReplicationState {
         actions
     }
 
-    /// Says good-bye to everybody, twice to some.
+    /// Sends a `Bye` to all members, twice to some, and gossips it.
     pub(super) fn send_bye(&mut self, octets: &Bytes, actions: &mut ReplicationActions) {
         let all_members = self.random_members(usize::MAX);
         let some = all_members.iter().take(EAGER_FANOUT);
@@ -99,19 +97,18 @@ impl ReplicationState {
         actions.gossip.push(octets.clone());
     }
 
-    /// Passes on what was news to us.
+    /// Gossips a message that was new to us.
     pub(super) fn relay(&self, octets: &[u8], actions: &mut ReplicationActions) {
         if octets.len() <= MAX_GOSSIP && !self.has_left {
             actions.gossip.push(Bytes::copy_from_slice(octets));
         }
     }
 
-    /// Tells some members who has what: one datagram to each of them, and as
-    /// many times as many as it takes until all sets were told. So word of a
-    /// heartbeat travels as fast in a large cluster as in a small one.
+    /// Sends digests to `count` random members per datagram, using as many datagrams as it takes to
+    /// cover all sets. Heartbeats thus spread as fast in a large cluster as in a small one.
     pub(super) fn send_digests(&mut self, count: usize, actions: &mut ReplicationActions) {
         let entries = self.entries();
-        // Where the last digest ended, this one begins.
+        // Start where the previous digest ended.
         let split = match &self.cursor {
             Some(cursor) => entries.partition_point(|entry| entry.owner <= *cursor),
             None => 0,
@@ -140,7 +137,7 @@ impl ReplicationState {
         }
     }
 
-    /// Tells one member of these sets, which it has older than we do.
+    /// Replies to a digest with the entries of the sets that we have in a newer version.
     pub(super) fn send_reply(
         &self,
         to: MemberId,
@@ -159,7 +156,7 @@ impl ReplicationState {
         }
     }
 
-    /// All that is known of who has what.
+    /// Encodes a digest of all known sets.
     pub(super) fn full_digest(&self) -> Bytes {
         let mut digest = DigestBuilder::new(&self.me, true, usize::MAX);
         digest.push(&self.own_entry());
@@ -169,7 +166,7 @@ impl ReplicationState {
         digest.finish()
     }
 
-    /// Where our set is.
+    /// Returns the digest entry of our own set.
     pub(super) fn own_entry(&self) -> DigestEntry {
         DigestEntry {
             owner: self.me.clone(),
@@ -178,7 +175,7 @@ impl ReplicationState {
         }
     }
 
-    /// Members that are there, in random order, so many at most.
+    /// Returns up to `count` online members in random order.
     pub(super) fn random_members(&mut self, count: usize) -> Vec<(MemberId, SocketAddr)> {
         let online = self.members.iter().filter(|(_, member)| member.is_online());
         let mut all: Vec<_> = online.map(|(id, member)| (id, member.address)).collect();
@@ -193,7 +190,7 @@ impl ReplicationState {
             .collect()
     }
 
-    /// Where the sets of the members are that are there and known.
+    /// Returns the digest entries of all online members whose set we have.
     fn entries(&self) -> Vec<DigestEntry> {
         let is_included =
             |member: &super::member::RemoteMember| member.is_online() && member.set.is_known();
@@ -210,7 +207,6 @@ impl ReplicationState {
     }
 }
 
-/// Sends a digest.
 fn send_digest(to: MemberId, address: SocketAddr, octets: Bytes, actions: &mut ReplicationActions) {
     actions.notices.push(ReplicationNotice::Digest);
     actions.sends.push(OutgoingMessage {

@@ -1,4 +1,4 @@
-//! What the table is told of other members.
+//! Derives the table changes for other members' records.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -19,10 +19,10 @@ use crate::member::MemberId;
 use crate::validate;
 use crate::wire::SourceRecords;
 
-/// How many records were refused, by reason.
+/// The number of rejected records per reason.
 pub(crate) type RejectionCounts = BTreeMap<&'static str, usize>;
 
-/// The rows that a member may claim.
+/// Returns the valid rows, and counts the others in `refused`.
 pub(super) fn retain_valid(
     rows: Vec<RecordRow>,
     zones: &[Name],
@@ -38,20 +38,20 @@ pub(super) fn retain_valid(
     rows.into_iter().filter(|row| fits(row)).collect()
 }
 
-/// The rows of a source that its member may claim.
+/// Returns the valid rows of a source.
 pub(super) fn valid_rows(source: &SourceRecords, zones: &[Name]) -> Vec<RecordRow> {
     let fits = |row: &&RecordRow| validate::check(row, zones).is_ok();
     source.rows.iter().filter(fits).cloned().collect()
 }
 
-/// Whether a member has records, and may claim none of them.
+/// Returns whether a member has records and all of them are invalid.
 pub(super) fn is_ignored(member: &RemoteMember, rules: &ReplicationRules) -> bool {
     let mut rows = member.set.sources().values().flat_map(|it| &it.rows);
     let fits = |row: &RecordRow| validate::check(row, &rules.allowed_zones).is_ok();
     member.set.records() > 0 && !rows.any(fits)
 }
 
-/// Tells people how many records of a member were refused.
+/// Adds a notice for each reason why records of a member were rejected.
 pub(super) fn report_refused(
     member: &MemberId,
     refused: RejectionCounts,
@@ -67,7 +67,7 @@ pub(super) fn report_refused(
     }
 }
 
-/// Brings the table in line with sources that changed.
+/// Emits table changes for a member's changed sources.
 pub(super) fn emit_changed(
     id: &MemberId,
     member: &RemoteMember,
@@ -88,7 +88,7 @@ pub(super) fn emit_changed(
     report_refused(id, refused, actions);
 }
 
-/// Brings the table in line with what should be served of a member now.
+/// Serves or withdraws a member's records if its presence requires that.
 pub(super) fn reconcile(
     id: &MemberId,
     member: &mut RemoteMember,
@@ -118,7 +118,7 @@ pub(super) fn reconcile(
     }
 }
 
-/// Withdraws all records of a member that is served.
+/// Withdraws all records of a member, if they are served.
 pub(super) fn withdraw(
     id: &MemberId,
     member: &mut RemoteMember,
@@ -138,7 +138,7 @@ pub(super) fn withdraw(
     });
 }
 
-/// Brings the table in line with rules that changed.
+/// Revalidates a member's records after the rules have changed, and emits the differences.
 pub(super) fn revalidate(
     id: &MemberId,
     member: &RemoteMember,
@@ -157,7 +157,6 @@ pub(super) fn revalidate(
     report_refused(id, refused, actions);
 }
 
-/// Tells the table what a source has.
 fn emit(
     id: &MemberId,
     key: u64,

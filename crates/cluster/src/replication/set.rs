@@ -1,4 +1,4 @@
-//! The records of another member, as far as they are known.
+//! The local copy of another member's record set.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,76 +16,69 @@ use crate::wire::SetSnapshot;
 use crate::wire::SetVersion;
 use crate::wire::SourceRecords;
 
-/// So many deltas that came too early are held, by member.
+/// Maximum number of out-of-order deltas that are buffered per member.
 const MAX_HELD: usize = 64;
 
-/// The set of another member.
+/// The local copy of another member's record set.
 ///
-/// All its records are kept as its owner wrote them, also those that are not
-/// served here: others, with other rules, may pull the set from here.
+/// It keeps all records as the owner wrote them, including those that are not served here, because
+/// members with other rules may pull the set from us.
 #[derive(Debug, Default)]
 pub(super) struct RemoteRecordSet {
-    /// Where it is; epoch 0 if nothing is known.
+    /// The epoch and version of the copy. Epoch 0 means that nothing has been received.
     stamp: SetVersion,
     /// Whether the owner's first sync is over.
     complete: bool,
-    /// The sources.
     sources: BTreeMap<u64, SourceRecords>,
-    /// Number of the records.
     records: usize,
-    /// Their octets.
+    /// The wire size of the records, in octets.
     weight: usize,
-    /// Deltas that came too early, by epoch and first version.
+    /// Buffered out-of-order deltas, by epoch and first version.
     held: BTreeMap<SetVersion, Vec<SetChange>>,
-    /// The snapshot of the present version, once it was asked for.
+    /// The cached snapshot message of the current version.
     snapshot: Option<Bytes>,
 }
 
-/// What became of a message about a set.
+/// The result of applying a delta or snapshot to a copy of a record set.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum ApplyOutcome {
-    /// It says nothing new.
+    /// The message contains nothing new.
     Old,
-    /// These sources changed; there may be none.
+    /// The message was applied and changed these sources, possibly none.
     Applied(BTreeSet<u64>),
-    /// It came too early, and is held.
+    /// The delta arrived out of order and was buffered.
     Held,
-    /// It came too early, and there is no room to hold it.
+    /// The delta arrived out of order, and the buffer is full.
     Dropped,
-    /// It makes the set larger than it may be. What came before that, and
-    /// changed these sources, was applied.
+    /// The message would exceed the limits. Contains the sources changed up to that point, and the
+    /// resulting record count.
     Refused(BTreeSet<u64>, usize),
 }
 
-// === impl RemoteSet ===
-
 impl RemoteRecordSet {
-    /// Where the set is.
     pub(super) fn stamp(&self) -> SetVersion {
         self.stamp
     }
 
-    /// Whether anything is known of it.
+    /// Returns whether any version of the set has been received.
     pub(super) fn is_known(&self) -> bool {
         self.stamp.epoch > 0
     }
 
-    /// Whether the owner's first sync is over.
     pub(super) fn is_complete(&self) -> bool {
         self.complete
     }
 
-    /// How many records it has.
+    /// Returns the number of records.
     pub(super) fn records(&self) -> usize {
         self.records
     }
 
-    /// The sources.
     pub(super) fn sources(&self) -> &BTreeMap<u64, SourceRecords> {
         &self.sources
     }
 
-    /// Takes changes in their order, and what was held for after them.
+    /// Applies a delta and any buffered ones that follow it, or buffers it if it is out of order.
     pub(super) fn apply_delta(&mut self, delta: Delta, rules: &ReplicationRules) -> ApplyOutcome {
         let count = u64::try_from(delta.ops.len()).unwrap_or(u64::MAX);
         let last = delta.first.saturating_add(count) - 1;
@@ -105,7 +98,7 @@ impl RemoteRecordSet {
         }
     }
 
-    /// Takes a whole set, if it is newer, and what was held for after it.
+    /// Applies a snapshot if it is newer, and then any buffered deltas that follow it.
     pub(super) fn apply_snapshot(
         &mut self,
         snapshot: SetSnapshot,
@@ -140,12 +133,12 @@ impl RemoteRecordSet {
         }
     }
 
-    /// Forgets what came too early.
+    /// Discards the buffered deltas.
     pub(super) fn drop_held(&mut self) {
         self.held.clear();
     }
 
-    /// The set as a message, as far as a member with these features can be told of it.
+    /// Encodes the set as a snapshot message for a member with these features.
     pub(super) fn snapshot(&mut self, owner: &MemberId, features: ProtocolFeatures) -> Bytes {
         let encode = |sources: &BTreeMap<u64, SourceRecords>| {
             let entries = sources.iter().map(|(key, source)| (*key, source));
@@ -157,7 +150,7 @@ impl RemoteRecordSet {
         }
     }
 
-    /// Keeps a delta that came too early.
+    /// Buffers an out-of-order delta.
     fn hold(&mut self, delta: Delta) -> ApplyOutcome {
         let at = SetVersion {
             epoch: delta.epoch,
@@ -173,7 +166,7 @@ impl RemoteRecordSet {
         ApplyOutcome::Held
     }
 
-    /// Takes what was held, as far as nothing is missing before it.
+    /// Applies buffered deltas up to the first gap.
     fn apply_held(
         &mut self,
         rules: &ReplicationRules,
@@ -192,8 +185,8 @@ impl RemoteRecordSet {
         Ok(())
     }
 
-    /// Takes changes that make versions `first` and on, none of which is
-    /// beyond the next one. An error tells how many records that would be.
+    /// Applies the changes that produce version `first` and later, skipping those already applied.
+    /// The error is the record count of a set that would exceed the limits.
     fn apply_ops(
         &mut self,
         first: u64,
@@ -212,7 +205,6 @@ impl RemoteRecordSet {
         Ok(())
     }
 
-    /// Takes one change.
     fn apply(
         &mut self,
         op: SetChange,

@@ -1,16 +1,15 @@
-//! Histories of whole clusters, and what has to hold in each of them.
+//! A deterministic simulation of whole clusters, with property tests.
 //!
-//! N ledgers, a virtual clock, a network that loses, delays, reorders and
-//! doubles, a membership that finds out late, wrongly or without telling, and
-//! a world in which containers start and stop and processes crash, leave, come
-//! back or stand still. A [`History`] is generated, so that a failure shrinks
-//! to a short one, and prints as one line per step.
+//! It runs N replication state machines with a virtual clock, a network that loses, delays,
+//! reorders and duplicates, and a membership layer whose events are late, wrong or lost. Containers
+//! start and stop, and processes crash, leave, return or pause. Each [`SimulationHistory`] is
+//! generated, so a failure shrinks to a short one, and prints as one line per step.
 //!
-//! Each process has a clock of its own that shows something else: what the
-//! others' clocks show is never compared, so that there is no skew to try.
+//! Each process has its own clock with a different offset. Clocks are never compared, so there is
+//! no skew to test.
 //!
-//! What has to hold is in [`check`]. That the checks see anything is shown by
-//! breaking the protocol: see [`Flaw`].
+//! The invariants are in [`check`]. Deliberately breaking the protocol shows that they detect
+//! violations: see [`InjectedBug`].
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -116,8 +115,8 @@ fn vote_of_an_indirectly_reachable_member_expires() {
 
 #[test]
 fn false_failure_of_a_restarted_member_may_cause_a_gap() {
-    // That happens if word of the death is heard, and word of the return is lost: with
-    // one seed of four.
+    // This happens if the failure event arrives and the rejoin event is lost, which is the case for
+    // one seed in four.
     for seed in 0..40 {
         let history = SimulationHistory {
             seed,
@@ -150,12 +149,12 @@ fn invariants_detect_injected_bugs() {
     }
 }
 
-/// Plays a history by the protocol.
+/// Runs a history with the correct protocol.
 fn run(history: &SimulationHistory) -> Result<(), String> {
     ClusterSimulation::new(history, None).play()
 }
 
-/// Plays a history in which members vote.
+/// Runs a history in which members vote.
 fn run_with_votes(history: &SimulationHistory, first_old: usize, death: u64) -> Result<(), String> {
     let mut world = ClusterSimulation::new(history, None);
     world.voting = Some(VotingScenario {
@@ -166,7 +165,7 @@ fn run_with_votes(history: &SimulationHistory, first_old: usize, death: u64) -> 
     world.play()
 }
 
-/// Whether one of some histories goes wrong with a flaw.
+/// Returns whether some generated history violates an invariant with the injected bug.
 fn is_detected(bug: InjectedBug) -> bool {
     let config = ProptestConfig {
         failure_persistence: None,
@@ -184,9 +183,9 @@ fn is_detected(bug: InjectedBug) -> bool {
     outcome.is_err()
 }
 
-/// So many times the number of cases that `PROPTEST_CASES` says, 256 by
-/// default. They are the same each time, so that whoever changes something else is not
-/// told of a history that nobody has seen; `PROPTEST_RNG_SEED` asks for others.
+/// Configures `factor` times the number of cases in `PROPTEST_CASES` (256 by default). The seed is
+/// fixed, so that unrelated changes do not hit new histories; set `PROPTEST_RNG_SEED` to try
+/// others.
 fn cases(factor: f64) -> ProptestConfig {
     let config = ProptestConfig::default();
     let cases = (f64::from(config.cases) * factor).ceil();

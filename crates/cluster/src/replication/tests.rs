@@ -23,25 +23,21 @@ mod released;
 mod repair;
 mod sharing;
 
-/// A ledger, a clock, and what the table has.
+/// A replication state machine with a simulated clock and table.
 struct ReplicationFixture {
-    /// The ledger under test.
     replication: ReplicationState,
-    /// The time.
     now: Instant,
-    /// What the table was told.
+    /// The remote records that are served.
     table: BTreeMap<(MemberId, u64), Vec<RecordRow>>,
 }
 
-// === impl Bench ===
-
 impl ReplicationFixture {
-    /// A member `me` alone, which has synced.
+    /// Creates the member `me`, alone and with default rules.
     fn new() -> Self {
         Self::with(ReplicationRules::default())
     }
 
-    /// The same, with rules of its own.
+    /// Creates the member `me` with the given rules.
     #[expect(clippy::disallowed_methods, reason = "any instant will do")]
     fn with(rules: ReplicationRules) -> Self {
         let now = Instant::now();
@@ -54,7 +50,7 @@ impl ReplicationFixture {
         fixture
     }
 
-    /// Something happens now.
+    /// Calls the state machine and applies its changes to the table.
     fn act(
         &mut self,
         what: impl FnOnce(&mut ReplicationState, Instant) -> ReplicationActions,
@@ -74,12 +70,12 @@ impl ReplicationFixture {
         actions
     }
 
-    /// A member joins at an address with that last octet.
+    /// Makes a member join at the address that ends in the octet `address`.
     fn joined(&mut self, who: &MemberId, address: u8) -> ReplicationActions {
         self.joined_with(who, address, ProtocolFeatures::OURS)
     }
 
-    /// The same, of a member that understands no more than that.
+    /// Makes a member with the given features join.
     fn joined_with(
         &mut self,
         who: &MemberId,
@@ -89,18 +85,16 @@ impl ReplicationFixture {
         self.act(|replication, now| replication.joined(who.clone(), at(address), features, now))
     }
 
-    /// A message arrives.
     fn receive(&mut self, message: &Message) -> ReplicationActions {
         let octets = message.encode();
         self.act(|replication, now| replication.receive(&octets, now))
     }
 
-    /// Sources of this member change.
     fn local(&mut self, changes: Vec<LocalChange>) -> ReplicationActions {
         self.act(|replication, now| replication.apply_local(changes, now))
     }
 
-    /// Time passes, in milliseconds; the ledger is called whenever it wants.
+    /// Advances the clock by `millis`, running every tick that becomes due.
     fn advance(&mut self, millis: u64) -> ReplicationActions {
         let end = self.now + Duration::from_millis(millis);
         let mut all = ReplicationActions::default();
@@ -116,7 +110,7 @@ impl ReplicationFixture {
         all
     }
 
-    /// Member `a` joins, with one record at version 1.
+    /// Makes the member `a` join with one record at version 1.
     fn with_a(&mut self) -> MemberId {
         let a = id("a", 1);
         self.joined(&a, 2);
@@ -124,7 +118,7 @@ impl ReplicationFixture {
         a
     }
 
-    /// The sources that the table has.
+    /// Returns the served sources as `member/key`.
     fn served(&self) -> Vec<String> {
         let keys = self.table.keys();
         keys.map(|(member, key)| format!("{}/{key}", member.name()))
@@ -132,17 +126,14 @@ impl ReplicationFixture {
     }
 }
 
-/// A member.
 fn id(name: &str, boot: u64) -> MemberId {
     MemberId::new(name, boot)
 }
 
-/// An address.
 fn at(last: u8) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, last)), 7_946)
 }
 
-/// A record.
 fn row(owner: &str, last: u8) -> RecordRow {
     RecordRow {
         owner: owner.parse().unwrap(),
@@ -151,7 +142,6 @@ fn row(owner: &str, last: u8) -> RecordRow {
     }
 }
 
-/// What a source asserts.
 fn source(key: u64) -> SourceRecords {
     SourceRecords {
         origin: "a source".into(),
@@ -159,13 +149,13 @@ fn source(key: u64) -> SourceRecords {
     }
 }
 
-/// A source of this member has a record.
+/// Returns a change that gives a local source one record.
 fn local(key: u64) -> LocalChange {
     let SourceRecords { origin, rows } = source(key);
     LocalChange { key, origin, rows }
 }
 
-/// A source of this member has none.
+/// Returns a change that withdraws a local source.
 fn gone(key: u64) -> LocalChange {
     let origin = "a source".into();
     LocalChange {
@@ -175,7 +165,7 @@ fn gone(key: u64) -> LocalChange {
     }
 }
 
-/// Changes of a set in epoch 1.
+/// Returns a delta in epoch 1.
 fn delta(owner: &MemberId, first: u64, ops: Vec<SetChange>) -> Message {
     Message::Delta(Delta {
         owner: owner.clone(),
@@ -185,12 +175,11 @@ fn delta(owner: &MemberId, first: u64, ops: Vec<SetChange>) -> Message {
     })
 }
 
-/// A source appears.
 fn put(key: u64) -> SetChange {
     SetChange::Put(key, source(key))
 }
 
-/// A set with these sources, complete.
+/// Returns a complete snapshot with these sources.
 fn snapshot(owner: &MemberId, epoch: u64, version: u64, keys: &[u64]) -> Message {
     Message::Snapshot(SetSnapshot {
         owner: owner.clone(),
@@ -200,7 +189,7 @@ fn snapshot(owner: &MemberId, epoch: u64, version: u64, keys: &[u64]) -> Message
     })
 }
 
-/// A digest of one set.
+/// Returns a digest with one entry.
 fn digest(from: &MemberId, owner: &MemberId, version: u64, beat: u64) -> Message {
     Message::Digest(Digest {
         from: from.clone(),
@@ -213,7 +202,6 @@ fn digest(from: &MemberId, owner: &MemberId, version: u64, beat: u64) -> Message
     })
 }
 
-/// Good-bye.
 fn bye(owner: &MemberId, hold_ms: u64) -> Message {
     let stamp = SetVersion {
         epoch: 1,
@@ -226,7 +214,7 @@ fn bye(owner: &MemberId, hold_ms: u64) -> Message {
     })
 }
 
-/// The messages that are sent.
+/// Decodes the direct messages, each with its recipient's name.
 fn sent(actions: &ReplicationActions) -> Vec<(String, Message)> {
     let sends = actions.sends.iter();
     sends
@@ -239,7 +227,7 @@ fn sent(actions: &ReplicationActions) -> Vec<(String, Message)> {
         .collect()
 }
 
-/// Whom sets are asked of, and whose.
+/// Returns the recipient and set owner of each pull request.
 fn pulls(actions: &ReplicationActions) -> Vec<(String, String)> {
     let pull = |(to, message)| match message {
         Message::Pull(pull) => Some((to, pull.owner.name().into())),
@@ -248,7 +236,7 @@ fn pulls(actions: &ReplicationActions) -> Vec<(String, String)> {
     sent(actions).into_iter().filter_map(pull).collect()
 }
 
-/// Why records were withdrawn.
+/// Returns the reasons of all withdrawals.
 fn withdrawals(actions: &ReplicationActions) -> Vec<WithdrawalReason> {
     let why = |notice: &ReplicationNotice| match notice {
         ReplicationNotice::Withdrawn { why, .. } => Some(*why),

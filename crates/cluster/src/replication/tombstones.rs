@@ -1,4 +1,4 @@
-//! Members that said good-bye, or were replaced.
+//! Tombstones for members that have left or were replaced.
 
 use std::collections::BTreeSet;
 use std::collections::VecDeque;
@@ -7,31 +7,26 @@ use std::time::Instant;
 
 use crate::member::MemberId;
 
-/// So many are remembered.
 const MAX_TOMBSTONES: usize = 4_096;
 
-/// For so long.
+/// The time for which a tombstone is kept.
 const TOMBSTONE_TTL: Duration = Duration::from_mins(10);
 
-/// Members that will not come back: whoever still believes in one of them is
-/// late.
+/// The IDs of members that will not return. Later messages about them are stale.
 #[derive(Debug, Default)]
 pub(super) struct Tombstones {
-    /// Who.
     ids: BTreeSet<MemberId>,
-    /// When they went, the first one first.
+    /// The tombstones with their creation time, oldest first.
     order: VecDeque<(Instant, MemberId)>,
 }
 
-// === impl Gone ===
-
 impl Tombstones {
-    /// Whether a member is gone.
+    /// Returns whether the member has a tombstone.
     pub(super) fn contains(&self, id: &MemberId) -> bool {
         self.ids.contains(id)
     }
 
-    /// Notes that a member is gone; false if that is known.
+    /// Adds a tombstone. Returns `false` if the member already has one.
     pub(super) fn insert(&mut self, id: &MemberId, now: Instant) -> bool {
         if !self.ids.insert(id.clone()) {
             return false;
@@ -43,7 +38,7 @@ impl Tombstones {
         true
     }
 
-    /// Forgets who went long ago.
+    /// Removes expired tombstones.
     pub(super) fn expire(&mut self, now: Instant) {
         while let Some((since, _)) = self.order.front()
             && now.saturating_duration_since(*since) > TOMBSTONE_TTL
@@ -52,7 +47,7 @@ impl Tombstones {
         }
     }
 
-    /// Forgets who went first.
+    /// Removes the oldest tombstone.
     fn forget_first(&mut self) {
         if let Some((_, id)) = self.order.pop_front() {
             self.ids.remove(&id);

@@ -1,11 +1,11 @@
-//! What members see of the targets of pools.
+//! Exchanges the members' votes on the health of pool targets.
 //!
-//! Each member with targets has one ballot, which it alone writes and sends, always whole. Each
-//! second it tells the others its version, and which of theirs it has: that fetches what is
-//! missing, and confirms what is there. A ballot that is not confirmed lapses, since its member
-//! may be alive by the word of third ones while its changes do not arrive.
+//! Each member with targets has one ballot, which only it writes and sends, always in full. Every
+//! second it polls the others with its own version and the version that it has of theirs, which
+//! fetches missing ballots and confirms current ones. An unconfirmed ballot expires, because its
+//! member may be considered alive through third members while its updates do not arrive.
 //!
-//! A cluster without pools sends nothing, and nothing goes to members that do not understand it.
+//! A cluster without pools sends nothing, and members without the feature are skipped.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,33 +17,31 @@ use super::{OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
 use crate::wire::{BallotMessage, BallotPoll, MAX_VERSION, Message};
 
-/// The ballots of all members.
+/// The ballots of all members and the state of their exchange.
 #[derive(Debug, Default)]
 pub(super) struct BallotExchange {
-    /// Ours.
+    /// This member's ballot.
     own: HealthBallot,
-    /// Its version.
+    /// The version of `own`.
     version: u64,
-    /// Those of the others, and when each was confirmed last.
+    /// The other members' ballots, each with the time of its last confirmation.
     received: BTreeMap<MemberId, (BallotMessage, Instant)>,
-    /// How much each member may be sent.
+    /// The send budget per member.
     send_budgets: BTreeMap<MemberId, SendBudget>,
-    /// When the others were polled last.
+    /// The time of the last poll.
     polled: Option<Instant>,
-    /// Whether a ballot has changed since they were counted.
+    /// Whether any ballot has changed since the last count.
     has_changed: bool,
 }
 
-/// How often the others are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(900);
 
-/// How long a ballot counts without being confirmed.
+/// The time after which an unconfirmed ballot expires.
 const BALLOT_TTL: Duration = Duration::from_secs(15);
 
-// === impl Ledger ===
-
 impl ReplicationState {
-    /// Takes the ballot of this member, if it has a new one; called once a second at least.
+    /// Updates this member's ballot if one is given, and polls the others. Must be called at least
+    /// once per second.
     pub(crate) fn vote(
         &mut self,
         ballot: Option<HealthBallot>,
@@ -89,7 +87,8 @@ impl ReplicationState {
         })
     }
 
-    /// A member tells which versions it has.
+    /// Handles a poll: confirms the sender's ballot, and sends ours if the sender's copy is
+    /// outdated.
     pub(super) fn on_poll(
         &mut self,
         poll: &BallotPoll,
@@ -106,7 +105,7 @@ impl ReplicationState {
         }
     }
 
-    /// Takes the ballot of a member.
+    /// Stores a member's ballot if it is newer.
     pub(super) fn on_votes(&mut self, votes: BallotMessage, now: Instant) {
         let all = &mut self.ballots;
         let is_online = self
@@ -123,7 +122,7 @@ impl ReplicationState {
         }
     }
 
-    /// Tells all others which versions are here.
+    /// Sends a poll to each online member that supports votes.
     fn poll(&self, actions: &mut ReplicationActions) {
         for (id, member) in self
             .members
@@ -148,7 +147,7 @@ impl ReplicationState {
         }
     }
 
-    /// Sends our ballot to a member. If there is no credit for that, its next poll fetches it.
+    /// Sends our ballot to a member if its budget allows. Otherwise its next poll fetches it.
     fn send_ballot(&mut self, to: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         let Some(member) = self
             .members

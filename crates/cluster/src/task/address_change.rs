@@ -1,8 +1,7 @@
-//! Following the address that others reach this member by.
+//! Handles changes of the advertised address.
 //!
-//! Members are known by their address, too: one that has moved is another one.
-//! It says good-bye, and joins again with another id and the same records. Others
-//! keep the records of the id before until then.
+//! A member's address is part of its identity. So a member whose address changes leaves, and
+//! rejoins with a new ID and the same records. Others keep the old ID's records until then.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,23 +25,21 @@ use crate::panics::take_panic;
 use crate::shared::report_not_started;
 use crate::start_error::ClusterStartError;
 
-/// How long an address has to be gone before the member moves. By then names point
-/// to the next address, and others have been told.
+/// The time for which an address must be missing before the member moves. By then names point to
+/// the new address, and that has been announced.
 const MOVE_DELAY: Duration = Duration::from_millis(900);
 
-/// How long it has to be gone before the member moves to another interface.
+/// The time for which an address must be missing before the member moves to another interface.
 const INTERFACE_CHANGE_DELAY: Duration = Duration::from_secs(3);
 
-/// How long others keep the records of the id before.
+/// The time for which others keep the old ID's records.
 const MOVE_HOLD: Duration = Duration::from_secs(3);
 
-/// Pause before membership is begun again, if it could not be.
+/// The delay before a failed restart of the membership layer is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-// === impl ClusterTask ===
-
 impl ClusterTask {
-    /// Moves on if this machine has another address than others were told.
+    /// Moves to a new address if the advertised one has disappeared from this machine.
     pub(super) async fn follow_address(&mut self) {
         if !advertise::is_lost(&self.advertised) {
             self.lost = None;
@@ -52,7 +49,7 @@ impl ClusterTask {
         if gone < MOVE_DELAY {
             return;
         }
-        // The seeds may be others than at the start.
+        // The seeds may have changed since the start.
         let config = ClusterConfig {
             settings: self.settings.borrow().clone(),
             ..self.config.clone()
@@ -69,20 +66,20 @@ impl ClusterTask {
         }
     }
 
-    /// Begins membership anew at the same address, if one of its tasks has panicked.
+    /// Restarts the membership layer at the same address if one of its tasks has panicked.
     pub(super) async fn recover(&mut self) {
         if take_panic() {
             self.move_to(self.advertised.clone()).await;
         }
     }
 
-    /// Says good-bye, and comes back as another member.
+    /// Leaves the cluster and rejoins under a new ID at the address `next`.
     async fn move_to(&mut self, next: AdvertisedAddress) {
         let actions = self.replication.leave_for(MOVE_HOLD, now());
         self.perform(actions).await;
         self.gossip.leave(GOSSIP_LEAVE_TIMEOUT).await;
         self.gossip.shutdown().await;
-        // What has panicked up to now is replaced.
+        // Earlier panics belong to the instance that is being replaced.
         take_panic();
         let me = MemberId::new(&self.config.name, rand::random());
         let reporter = ProblemReporter::new();
@@ -109,7 +106,7 @@ impl ClusterTask {
         self.join().await;
     }
 
-    /// Begins membership as `me`.
+    /// Starts a new membership layer with the ID `me`.
     async fn restart_gossip(
         &mut self,
         me: &MemberId,

@@ -1,4 +1,4 @@
-//! Wishes of this server to other members, and theirs to its publishers.
+//! Passes this server's desired records to other members, and theirs to this server's publishers.
 
 use std::sync::Arc;
 
@@ -15,18 +15,15 @@ use crate::local_sources::origin;
 use crate::member::MemberId;
 use crate::replication::MISSING_GRACE;
 
-/// What the sources of this server want.
+/// The desired records of this server's sources, with a cached form for other members.
 pub(super) struct LocalDesired {
-    /// As they say it.
+    /// The records as the sources report them.
     wanted: watch::Receiver<DesiredBySource>,
-    /// As others are told, unless it has changed since.
+    /// The cached form that is sent to other members, or `None` after a change.
     announced: Option<Arc<DesiredBySource>>,
 }
 
-// === impl Wished ===
-
 impl LocalDesired {
-    /// There are no sources yet.
     pub(super) fn new() -> Self {
         Self {
             wanted: DesiredState::default().subscribe(),
@@ -34,7 +31,7 @@ impl LocalDesired {
         }
     }
 
-    /// These are the wishes from now on.
+    /// Switches to the desired records of another attachment.
     pub(super) fn follow(&mut self, desired: &DesiredState) {
         self.wanted = desired.subscribe();
         self.announced = None;
@@ -48,7 +45,7 @@ impl LocalDesired {
         self.announced = None;
     }
 
-    /// What is wanted now, with sources as people at other members know them.
+    /// Returns the current desired records, with each source described as other members display it.
     fn for_peers(&mut self, me: &MemberId) -> Arc<DesiredBySource> {
         let wanted = self.wanted.borrow_and_update();
         self.announced.take_if(|_| wanted.has_changed());
@@ -69,10 +66,8 @@ impl LocalDesired {
     }
 }
 
-// === impl ClusterTask ===
-
 impl ClusterTask {
-    /// Tells others what is wanted here, and publishers what is wanted elsewhere.
+    /// Sends our desired records and offers to other members, and passes theirs to our publishers.
     pub(super) async fn share_desired(&mut self) {
         let is_complete = self
             .published
@@ -80,7 +75,7 @@ impl ClusterTask {
             .is_some_and(|it| it.layer.stage() == AttachmentStage::Complete);
         let wanted = is_complete.then(|| self.local_desired.for_peers(&self.discovery.me));
         let mut offers = self.shared.election.offers.borrow().clone();
-        // Before that, this member may only seem to be alone.
+        // Make no offers during start-up, when this member may only seem to be alone.
         offers.retain(|_, _| self.start.is_over);
         let now = now();
         let actions = self.replication.set_desired(wanted, offers, now);

@@ -1,4 +1,4 @@
-//! Keeps the problems of a member in line with membership, joins and the ledger.
+//! Raises and clears a member's problems from the state of membership, joins and replication.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -23,7 +23,7 @@ use crate::seeds::SeedLookup;
 #[derive(Debug, Default)]
 pub(super) struct ClusterHealth {
     pub(super) reporter: ProblemReporter,
-    /// Failed members, with their address and the time of the failure. The ledger forgets them
+    /// Failed members, with their address and the time of the failure. Replication forgets them
     /// after a minute, but their names are still missing.
     failed: BTreeMap<MemberId, (SocketAddr, Instant)>,
     /// Members whose sets exceed the limit, with the number of their records.
@@ -51,10 +51,8 @@ struct InvalidRecordCounts {
 /// The peers with which a connection fails because of different settings.
 type PeerMismatches = BTreeMap<IpAddr, PeerMismatch>;
 
-// === impl ClusterTask ===
-
 impl ClusterTask {
-    /// Takes the notices of the ledger that begin or end a problem.
+    /// Handles the replication notices that raise or clear a problem.
     pub(super) fn note_problems(&mut self, notices: &[ReplicationNotice]) {
         let health = &mut self.health;
         for notice in notices {
@@ -129,10 +127,10 @@ impl ClusterTask {
         health.report_invalid(&self.discovery.me);
     }
 
-    /// Returns the mismatches that indicate a mistake.
+    /// Returns the mismatches that indicate a configuration error.
     ///
-    /// Another label or an excluded network is how separate clusters share a network, so these
-    /// count only for a peer that is expected to be a member.
+    /// A different label or an excluded network is the normal way for separate clusters to share a
+    /// network, so those are reported only for a peer that is expected to be a member.
     fn mismatches(&self, seeds: &[SeedLookup], is_alone: bool) -> PeerMismatches {
         let failed = self.health.failed.values().map(|(address, _)| address);
         let expected = seeds.iter().flat_map(|it| &it.addresses).chain(failed);
@@ -268,8 +266,6 @@ impl ClusterTask {
         });
     }
 }
-
-// === impl Health ===
 
 impl ClusterHealth {
     /// Remembers failed members until they are back, possibly as a new process, or for an hour.

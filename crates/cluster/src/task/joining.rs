@@ -1,4 +1,4 @@
-//! Finding other members and joining them.
+//! Finds other members and joins them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,30 +15,25 @@ use crate::discovery::DiscoveredPeer;
 use crate::gossip::JoinError;
 use crate::member::MemberId;
 
-/// How an attempt to join went.
+/// The result of one attempt to join a member.
 pub(super) struct JoinResult {
-    /// The member.
     pub(super) address: SocketAddr,
-    /// Why it was not joined.
+    /// The error, or `None` if the join succeeded.
     pub(super) failure: Option<JoinError>,
 }
 
-/// Finds members on the network.
+/// The parameters and stop token of broadcast discovery.
 pub(super) struct DiscoveryControl {
-    /// This member.
     pub(super) me: MemberId,
-    /// Where others reach it.
     pub(super) advertised: SocketAddr,
-    /// The port of discovery.
+    /// The UDP port for discovery.
     pub(super) port: u16,
-    /// Ends it.
+    /// Stops the current discovery task.
     pub(super) stop: CancellationToken,
 }
 
-// === impl ClusterTask ===
-
 impl ClusterTask {
-    /// Begins to listen for members on the network, or ends it.
+    /// Starts or stops broadcast discovery.
     pub(super) fn set_discovery(&mut self, wanted: bool) {
         if wanted == self.discovered.is_some() {
             return;
@@ -59,7 +54,6 @@ impl ClusterTask {
         }
     }
 
-    /// An attempt to join is over.
     pub(super) fn on_join(&mut self, joined: &JoinResult) {
         let succeeded = joined.failure.is_none();
         self.notice_reporter.metrics.tried_to_join(succeeded);
@@ -71,7 +65,7 @@ impl ClusterTask {
         }
     }
 
-    /// Says why a member could not be joined, once.
+    /// Logs a join failure, unless it repeats the previous one.
     pub(super) fn log_failure(&mut self, joined: &JoinResult) {
         let JoinResult { address, failure } = joined;
         if !self.join_errors.record(*address, failure.as_ref()) {
@@ -88,7 +82,6 @@ impl ClusterTask {
         }
     }
 
-    /// The addresses of the seeds are known.
     pub(super) async fn on_seeds(&mut self, addresses: Vec<SocketAddr>) {
         self.joiner.set_seeds(addresses);
         if self.start.waiting.is_none() {
@@ -96,7 +89,7 @@ impl ClusterTask {
         }
     }
 
-    /// Somebody was heard.
+    /// Handles a peer that discovery has found.
     pub(super) async fn on_discovered(&mut self, discovered: DiscoveredPeer) {
         match discovered {
             DiscoveredPeer::Member { id, address } => {
@@ -113,7 +106,7 @@ impl ClusterTask {
         }
     }
 
-    /// Begins a round of joining: the names of the seeds are looked up anew.
+    /// Starts a round of join attempts, and resolves the seeds again.
     pub(super) async fn on_round(&mut self) {
         let seeds = self.settings.borrow().seeds.clone();
         self.find_seeds(seeds);
@@ -122,10 +115,10 @@ impl ClusterTask {
         }
     }
 
-    /// Looks up the seeds; the result comes to [`on_seeds`](Self::on_seeds).
+    /// Resolves the seeds in the background. The result goes to [`on_seeds`](Self::on_seeds).
     pub(super) fn find_seeds(&self, wanted: Vec<Seed>) {
         let Ok(result) = self.lookup_results.clone().try_reserve_owned() else {
-            // The look-up before is not over yet.
+            // The previous lookup has not finished yet.
             return;
         };
         let seeds = self.seeds.clone();
@@ -134,7 +127,7 @@ impl ClusterTask {
         });
     }
 
-    /// Tries to join whoever should be there and is not.
+    /// Tries to join all expected members that are not online.
     pub(super) async fn join(&mut self) {
         let online = self.gossip.online().await.into_iter();
         let online: Vec<_> = online.map(|(id, address, _)| (id, address)).collect();
@@ -146,14 +139,14 @@ impl ClusterTask {
             let (gossip, result) = (Arc::clone(&self.gossip), self.join_results.clone());
             self.tasks.spawn(async move {
                 let failure = gossip.join(address).await.err();
-                // Nobody waits for it after the end.
+                // The receiver is gone after shutdown.
                 drop(result.send(JoinResult { address, failure }).await);
             });
         }
     }
 }
 
-/// Waits for somebody to be heard; for ever if nobody listens.
+/// Waits for a discovered peer, or forever if discovery is off.
 pub(super) async fn next_discovered(
     discovered: &mut Option<mpsc::Receiver<DiscoveredPeer>>,
 ) -> Option<DiscoveredPeer> {

@@ -1,4 +1,4 @@
-//! What leaves: records to the layers of the table and to other members.
+//! Sends records to the table's layers and to other members.
 
 use std::sync::Arc;
 
@@ -19,20 +19,17 @@ use crate::replication::RemoteChange;
 use crate::replication::ReplicationActions;
 use crate::replication::ReplicationNotice;
 
-/// The layer whose sources are what this member says.
+/// The attached layer whose sources this member announces, with listeners for their changes.
 pub(super) struct AnnouncedLayer {
-    /// The layer.
     pub(super) layer: Arc<AttachmentState>,
-    /// Gives the sources that changed.
+    /// Yields the changed sources of explicit names.
     sources: FeedSubscription,
-    /// Gives those of derived names.
+    /// Yields the changed sources of derived names.
     derived: FeedSubscription,
 }
 
-// === impl ClusterTask ===
-
 impl ClusterTask {
-    /// Sources of this server, or layers, have changed.
+    /// Handles changes to the attached layers or their sources.
     pub(super) async fn sync_layers(&mut self) {
         let layers = {
             let mut layers = self.shared.layers();
@@ -51,7 +48,7 @@ impl ClusterTask {
         let Some(current) = current else {
             return;
         };
-        // Asked first: the records of a complete layer have all been noted.
+        // Read the stage before the sources, so that a complete layer is seen with all its records.
         let is_complete = current.stage() == AttachmentStage::Complete;
         let changes = match &self.published {
             Some(same) if Arc::ptr_eq(&same.layer, &current) => {
@@ -86,7 +83,7 @@ impl ClusterTask {
         }
     }
 
-    /// Does what the protocol decided.
+    /// Carries out the actions of the replication state machine.
     pub(super) async fn perform(&mut self, actions: ReplicationActions) {
         self.is_dirty = true;
         let ReplicationActions {
@@ -122,7 +119,8 @@ impl ClusterTask {
         self.notice_reporter.report(notices);
     }
 
-    /// Tells others which versions of zones are served: those that are new, or some of all.
+    /// Announces zone versions: all new ones if `are_new` is set, otherwise the next page of the
+    /// periodic repetition.
     pub(super) async fn announce_versions(&mut self, are_new: bool) {
         loop {
             let versions = match are_new {
@@ -155,7 +153,7 @@ impl ClusterTask {
             }
             return;
         }
-        // Whoever is not served now asks again.
+        // If too many sends are in flight, drop this one; the requester retries.
         let Ok(permit) = Arc::clone(&self.senders).try_acquire_owned() else {
             errors.inc();
             return;
@@ -170,7 +168,7 @@ impl ClusterTask {
     }
 }
 
-/// Tells a layer what other members assert.
+/// Sends other members' record changes to an attached layer.
 async fn send_to_table(to: &AttachmentState, changes: &[RemoteChange]) {
     if changes.is_empty() {
         return;
@@ -191,6 +189,6 @@ async fn send_to_table(to: &AttachmentState, changes: &[RemoteChange]) {
         changes: changes.iter().map(change).collect(),
         published: None,
     };
-    // Without a table nobody asks.
+    // If the table is gone, no query needs the records.
     drop(to.table.send(batch).await);
 }

@@ -1,5 +1,5 @@
-//! Telling when the start is over: whoever could be joined was, and what they
-//! know can be asked for.
+//! Decides when start-up has finished: all reachable members are joined and their records are
+//! visible to queries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,39 +11,34 @@ use tokio::time::Instant;
 use super::ClusterTask;
 use crate::attachment::AttachmentState;
 
-/// How far the start has come.
+/// The progress of a member's initial join and sync.
 pub(super) struct StartupProgress {
-    /// Tells when it is over.
+    /// Set to `true` when start-up has finished.
     pub(super) settled: watch::Sender<bool>,
-    /// When it began.
     pub(super) began: Instant,
-    /// Attempts of the first round that have not ended; none before there was
-    /// a first round.
+    /// The number of unfinished join attempts, or `None` before the first round.
     pub(super) waiting: Option<usize>,
-    /// When membership last had something new.
+    /// The time of the last join event or join result.
     pub(super) last_change: Instant,
-    /// Whether it is over but for the tables, which do not yet show all.
+    /// Whether start-up has finished, although the tables may not show all records yet.
     pub(super) is_over: bool,
 }
 
-/// Says that the start is over once the last layer has let go of it.
+/// A guard that signals the end of start-up when its last reference is dropped.
 struct SettledGuard(watch::Sender<bool>);
 
-/// However much is missing then, the start is over.
+/// The time after which start-up ends even if records are missing.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the start waits for somebody to be heard, without seeds.
+/// The time that start-up waits for discovery to find a member, if there are no seeds.
 const DISCOVERY_WAIT: Duration = Duration::from_millis(500);
 
-/// How long membership has to be quiet before the start is over: what a member
-/// that was joined knows of others arrives within.
+/// The time without membership changes that ends start-up. A joined member's list of other members
+/// arrives within it.
 pub(super) const QUIET_PERIOD: Duration = Duration::from_millis(60);
 
-// === impl ClusterTask ===
-
 impl ClusterTask {
-    /// Notes whether the start is over: whoever could be joined was, and what
-    /// they know has arrived.
+    /// Ends start-up once all reachable members are joined and their records have arrived.
     pub(super) async fn note_start(&mut self) {
         let StartupProgress {
             settled,
@@ -74,20 +69,18 @@ impl ClusterTask {
     }
 }
 
-// === impl Settling ===
-
 impl Drop for SettledGuard {
     fn drop(&mut self) {
         self.0.send_replace(true);
     }
 }
 
-/// Lets go of `settling` once a layer shows what it was told.
+/// Drops `settling` once all earlier changes to the layer are visible.
 async fn await_table(layer: &AttachmentState, settling: Arc<SettledGuard>) {
     let batch = ChangeBatch {
         changes: Vec::new(),
         published: Some(Box::new(move || drop(settling))),
     };
-    // Without a table nobody asks.
+    // If the table is gone, no query needs the records.
     drop(layer.table.send(batch).await);
 }

@@ -1,32 +1,30 @@
-//! What can be wrong with a message.
+//! Errors from decoding cluster messages.
 
-/// Why octets are no message.
+/// The reason why a cluster message cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WireError {
-    /// The octets end within the message.
+    /// The input ends in the middle of the message.
     Truncated,
-    /// Octets follow the message.
+    /// Extra octets follow the message.
     Trailing,
-    /// The message is of another version of the protocol.
+    /// The message uses another protocol version.
     Protocol,
-    /// The kind is not known.
+    /// The message kind is unknown.
     Kind,
-    /// A number is too large, or written in more octets than it needs.
+    /// A number is too large, or is not encoded in its shortest form.
     Number,
-    /// A list or a text is longer than it may be.
+    /// A list or string exceeds its length limit.
     LimitExceeded,
-    /// A text or a member's id is none.
+    /// A string or member id is invalid.
     Text,
-    /// A record is none.
+    /// A record is invalid.
     Row,
-    /// Sources are not in order, or have no records.
+    /// The sources are out of order, or one has no records.
     Source,
 }
 
-// === impl WireError ===
-
 impl WireError {
-    /// The error for people.
+    /// Returns a human-readable description of the error.
     pub(crate) fn text(self) -> &'static str {
         match self {
             Self::Truncated => "truncated message",

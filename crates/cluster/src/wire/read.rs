@@ -1,4 +1,4 @@
-//! Octets to messages.
+//! Decoding of cluster messages.
 
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
@@ -49,33 +49,29 @@ use crate::member::MAX_NAME;
 use crate::member::MemberId;
 use crate::versions::ZoneVersion;
 
-/// Fewest octets of a record: the root, the type, the TTL, a root as data.
+/// Minimum encoded size of a record: the root as owner, the type, the TTL and the root as data.
 const MIN_ROW: usize = 4;
 
-/// Fewest octets of a source: number, origin, number of records, a record.
+/// Minimum encoded size of a source: key, origin, record count and one record.
 const MIN_SOURCE: usize = 3 + MIN_ROW;
 
-/// Fewest octets of a member's id: `#` and sixteen digits behind their length.
+/// Minimum encoded size of a member id: the length, `#` and sixteen digits.
 const MIN_ID: usize = 18;
 
-/// Octets of a version of the root zone: the name, the serial, the digest.
+/// Minimum encoded size of a zone version: the root name, the serial and the digest.
 const MIN_VERSION: usize = 13;
 
-/// Most octets of a member's id: the name, `#` and sixteen digits.
+/// Maximum length of a member id: the name, `#` and sixteen digits.
 const MAX_ID: usize = MAX_NAME + 17;
 
-/// Octets that are still to be read.
+/// A cursor over the undecoded rest of a message.
 struct WireReader<'a> {
-    /// The octets.
     rest: &'a [u8],
-    /// So many records may still follow.
+    /// The number of records that the message may still contain.
     rows_left: usize,
 }
 
-// === impl Message ===
-
 impl Message {
-    /// Reads a message.
     pub(crate) fn decode(octets: &[u8]) -> Result<Self, WireError> {
         let mut reader = WireReader {
             rest: octets,
@@ -118,8 +114,7 @@ impl Message {
     }
 }
 
-/// What is left of a message behind parts of kinds that are not known; `None` if
-/// that is nothing.
+/// Skips leading parts of unknown kinds and returns the rest, or `None` if nothing is left.
 pub(crate) fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
     let mut reader = WireReader {
         rest: octets,
@@ -135,10 +130,7 @@ pub(crate) fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
     Some(left)
 }
 
-// === impl Reader ===
-
 impl<'a> WireReader<'a> {
-    /// So many octets.
     fn take(&mut self, count: usize) -> Result<&'a [u8], WireError> {
         let (taken, rest) = self
             .rest
@@ -148,18 +140,16 @@ impl<'a> WireReader<'a> {
         Ok(taken)
     }
 
-    /// So many octets, known in advance.
     fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
         self.take(N)?.try_into().map_err(|_| WireError::Truncated)
     }
 
-    /// One octet.
     fn octet(&mut self) -> Result<u8, WireError> {
         let [octet] = self.array()?;
         Ok(octet)
     }
 
-    /// A part of a kind that is not known.
+    /// Skips one part of an unknown kind. Fails if the kind is known.
     fn skip_unknown(&mut self) -> Result<(), WireError> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
@@ -171,7 +161,7 @@ impl<'a> WireReader<'a> {
         self.take(length).map(drop)
     }
 
-    /// A varint.
+    /// Reads a varint.
     fn number(&mut self) -> Result<u64, WireError> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
@@ -193,7 +183,7 @@ impl<'a> WireReader<'a> {
         Err(WireError::Number)
     }
 
-    /// A varint that is at most so large.
+    /// Reads a varint that must not exceed `max`.
     fn bounded_number(&mut self, max: u64) -> Result<u64, WireError> {
         let number = self.number()?;
         if number > max {
@@ -203,7 +193,8 @@ impl<'a> WireReader<'a> {
         }
     }
 
-    /// How many items follow, of so many octets each at least.
+    /// Reads an item count of at most `max`, and checks that the remaining input can hold that many
+    /// items of `min_item_size` octets.
     fn count(&mut self, min_item_size: usize, max: usize) -> Result<usize, WireError> {
         let count = usize::try_from(self.number()?).map_err(|_| WireError::LimitExceeded)?;
         if count > max {
@@ -215,7 +206,6 @@ impl<'a> WireReader<'a> {
         Ok(count)
     }
 
-    /// A flag.
     fn flag(&mut self) -> Result<bool, WireError> {
         match self.octet()? {
             0 => Ok(false),
@@ -224,18 +214,16 @@ impl<'a> WireReader<'a> {
         }
     }
 
-    /// A text of so many octets at most.
+    /// Reads a length-prefixed UTF-8 string of at most `max` octets.
     fn text(&mut self, max: usize) -> Result<&'a str, WireError> {
         let length = self.count(1, max)?;
         std::str::from_utf8(self.take(length)?).map_err(|_| WireError::Text)
     }
 
-    /// A member.
     fn member(&mut self) -> Result<MemberId, WireError> {
         MemberId::parse(self.text(MAX_ID)?).ok_or(WireError::Text)
     }
 
-    /// Where a set is.
     fn set_version(&mut self) -> Result<SetVersion, WireError> {
         Ok(SetVersion {
             epoch: self.bounded_number(MAX_EPOCH)?,
@@ -243,7 +231,6 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// A name.
     fn name(&mut self) -> Result<Name, WireError> {
         let mut length = 0;
         loop {
@@ -256,7 +243,6 @@ impl<'a> WireReader<'a> {
         Name::from_wire(self.take(length)?).map_err(|_| WireError::Row)
     }
 
-    /// A record.
     fn row(&mut self) -> Result<RecordRow, WireError> {
         let owner = self.name()?;
         let rtype = self.octet()?;
@@ -265,7 +251,6 @@ impl<'a> WireReader<'a> {
         Ok(RecordRow { owner, rdata, ttl })
     }
 
-    /// The data of a record.
     fn rdata(&mut self, rtype: u8) -> Result<Rdata, WireError> {
         Ok(match rtype {
             rtype::A => Rdata::A(Ipv4Addr::from(self.array::<4>()?)),
@@ -276,7 +261,6 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// What a source asserts.
     fn source_records(&mut self) -> Result<SourceRecords, WireError> {
         let origin = Arc::from(self.text(MAX_ORIGIN)?);
         let count = self.count(MIN_ROW, self.rows_left)?;
@@ -291,7 +275,6 @@ impl<'a> WireReader<'a> {
         Ok(SourceRecords { origin, rows })
     }
 
-    /// A change.
     fn op(&mut self) -> Result<SetChange, WireError> {
         match self.octet()? {
             op::PUT => Ok(SetChange::Put(self.number()?, self.source_records()?)),
@@ -301,7 +284,6 @@ impl<'a> WireReader<'a> {
         }
     }
 
-    /// A delta, after its kind.
     fn delta(&mut self) -> Result<Delta, WireError> {
         let owner = self.member()?;
         let epoch = self.bounded_number(MAX_EPOCH)?;
@@ -322,7 +304,6 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// A digest, after its kind.
     fn digest(&mut self) -> Result<Digest, WireError> {
         let from = self.member()?;
         let reply = self.flag()?;
@@ -342,7 +323,8 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// The length before the fields of later kinds.
+    /// Reads the length prefix of the newer message kinds and checks it against the remaining
+    /// input.
     fn length(&mut self) -> Result<(), WireError> {
         match self.count(1, usize::MAX)? == self.rest.len() {
             true => Ok(()),
@@ -350,7 +332,7 @@ impl<'a> WireReader<'a> {
         }
     }
 
-    /// A list, whose items count as records.
+    /// Reads a list whose items count toward the message's record limit.
     fn list<T>(
         &mut self,
         item: impl Fn(&mut Self) -> Result<T, WireError>,
@@ -364,7 +346,6 @@ impl<'a> WireReader<'a> {
         Ok(items)
     }
 
-    /// An inquiry, after its kind.
     fn desired_set_request(&mut self) -> Result<DesiredSetRequest, WireError> {
         self.length()?;
         Ok(DesiredSetRequest {
@@ -373,7 +354,6 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// A statement, after its kind.
     fn desired_set(&mut self, with_properties: bool) -> Result<DesiredSet, WireError> {
         self.length()?;
         let from = self.member()?;
@@ -412,7 +392,6 @@ impl<'a> WireReader<'a> {
         }
     }
 
-    /// A wish.
     fn desired_record(&mut self, with_properties: bool) -> Result<DesiredRecord, WireError> {
         Ok(DesiredRecord {
             name: self.name()?,
@@ -436,7 +415,8 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// The provider-specific properties of a wish, in ascending order of their names.
+    /// Reads the provider-specific properties of a desired record, which must be sorted by name.
+    /// Returns `None` if there are none.
     fn properties(&mut self) -> Result<Option<Arc<ProviderSpecific>>, WireError> {
         let mut properties = ProviderSpecific::new();
         for _ in 0..self.count(2, MAX_PROPERTIES)? {
@@ -449,7 +429,6 @@ impl<'a> WireReader<'a> {
         Ok((!properties.is_empty()).then(|| Arc::new(properties)))
     }
 
-    /// A poll, after its kind.
     fn poll(&mut self) -> Result<BallotPoll, WireError> {
         self.length()?;
         Ok(BallotPoll {
@@ -459,7 +438,6 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// A ballot, after its kind.
     fn votes(&mut self) -> Result<BallotMessage, WireError> {
         self.length()?;
         let (from, version) = (self.member()?, self.bounded_number(MAX_VERSION)?);
@@ -481,7 +459,6 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// Versions of zones, after their kind.
     fn zones(&mut self) -> Result<ZoneAnnouncement, WireError> {
         self.length()?;
         let from = self.member()?;
@@ -497,7 +474,6 @@ impl<'a> WireReader<'a> {
         Ok(ZoneAnnouncement { from, versions })
     }
 
-    /// A snapshot, after its kind.
     fn snapshot(&mut self) -> Result<SetSnapshot, WireError> {
         let owner = self.member()?;
         let stamp = self.set_version()?;

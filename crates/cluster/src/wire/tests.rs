@@ -59,13 +59,13 @@ proptest! {
 fn counts_larger_than_the_input_are_rejected_before_allocating() {
     let id = b"\x12n#0000000000000001";
     for (head, tail) in [
-        // So many changes.
+        // A huge number of changes.
         (&[PROTOCOL, kind::DELTA][..], &[1, 1, 0xff, 0xff, 0x0f][..]),
-        // So many entries.
+        // A huge number of entries.
         (&[PROTOCOL, kind::DIGEST], &[0, 0xff, 0x07]),
-        // So many sources.
+        // A huge number of sources.
         (&[PROTOCOL, kind::SNAPSHOT], &[1, 1, 0, 0xff, 0xff, 0x0f]),
-        // One source of so many records.
+        // One source with a huge number of records.
         (
             &[PROTOCOL, kind::SNAPSHOT],
             &[1, 1, 0, 1, 1, 0, 0xff, 0xff, 0x0f],
@@ -78,7 +78,7 @@ fn counts_larger_than_the_input_are_rejected_before_allocating() {
             "{octets:?}"
         );
         let mut more = octets.clone();
-        // More than there may ever be.
+        // A count above the hard limit.
         more.truncate(octets.len() - if tail.len() == 3 { 2 } else { 3 });
         more.extend([0xff, 0xff, 0xff, 0xff, 0x0f]);
         assert_eq!(
@@ -103,7 +103,7 @@ fn malformed_messages_give_specific_errors() {
         with(&[1, 1], &[0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1, 1]),
         Err(WireError::Number)
     );
-    // No version is 0, and no change makes it.
+    // No change can produce version 0.
     assert_eq!(with(&[1, 1], &[1, 0, 0]), Err(WireError::Number));
     // Sources out of order, and without records.
     let source = [5, 0, 1, 1, b'a', 0, 1, 60, 192, 0, 2, 1];
@@ -113,12 +113,12 @@ fn malformed_messages_give_specific_errors() {
         with(&[1, 1], &[1, 1, 1, 1, 5, 0, 0, 0, 0, 0, 0]),
         Err(WireError::Source)
     );
-    // A record of a type that is not known.
+    // A record of an unknown type.
     assert_eq!(
         with(&[1, 1], &[1, 1, 1, 1, 5, 0, 1, 0, 16, 0, 0, 0]),
         Err(WireError::Row)
     );
-    // A member that is none.
+    // An invalid member id.
     assert_eq!(
         Message::decode(b"\x01\x05\x02n#\x01\x01\x00"),
         Err(WireError::Text)
@@ -157,7 +157,7 @@ fn the_size_estimate_of_a_source_is_a_tight_upper_bound() {
     }
 }
 
-/// Octets, some of which are nearly a message.
+/// Generates arbitrary octets, including slightly corrupted messages.
 fn any_octets() -> impl Strategy<Value = Vec<u8>> {
     let mutated = (
         messages(),
@@ -176,7 +176,6 @@ fn any_octets() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![vec(any::<u8>(), 0..200), headed, mutated]
 }
 
-/// Any message.
 pub(crate) fn messages() -> impl Strategy<Value = Message> {
     let delta = (member(), 0..=MAX_EPOCH, 1..=MAX_VERSION, vec(op(), 0..5));
     let delta = delta.prop_map(|(owner, epoch, first, ops)| {
@@ -234,19 +233,16 @@ pub(crate) fn messages() -> impl Strategy<Value = Message> {
     prop_oneof![delta, digest, pull, snapshot, bye, restarted, zones]
 }
 
-/// Any of a few members.
 fn member() -> impl Strategy<Value = MemberId> {
     (0..4u8, 0..3u64).prop_map(|(node, boot)| MemberId::new(&format!("n{node}"), boot))
 }
 
-/// Where a set may be.
 fn set_version() -> impl Strategy<Value = SetVersion> {
     let near = (0..3u64, 0..20u64);
     let stamp = prop_oneof![near, (0..=MAX_EPOCH, 0..=MAX_VERSION)];
     stamp.prop_map(|(epoch, version)| SetVersion { epoch, version })
 }
 
-/// Any change.
 fn op() -> impl Strategy<Value = SetChange> {
     let put =
         (any::<u64>(), source_records()).prop_map(|(key, source)| SetChange::Put(key, source));
@@ -257,7 +253,6 @@ fn op() -> impl Strategy<Value = SetChange> {
     ]
 }
 
-/// What a source may assert.
 fn source_records() -> impl Strategy<Value = SourceRecords> {
     ("[a-zé ]{0,20}", vec(row(), 1..4)).prop_map(|(origin, rows)| {
         let origin = origin.into();
@@ -265,7 +260,6 @@ fn source_records() -> impl Strategy<Value = SourceRecords> {
     })
 }
 
-/// Any record.
 fn row() -> impl Strategy<Value = RecordRow> {
     let rdata = prop_oneof![
         any::<[u8; 4]>().prop_map(|octets| Rdata::A(Ipv4Addr::from(octets))),
@@ -276,7 +270,6 @@ fn row() -> impl Strategy<Value = RecordRow> {
     (name(), rdata, any::<u32>()).prop_map(|(owner, rdata, ttl)| RecordRow { owner, rdata, ttl })
 }
 
-/// Any name.
 fn name() -> impl Strategy<Value = portolan_proto::Name> {
     "([a-z0-9*_-]{1,12}\\.){0,5}".prop_map(|text| {
         let text = if text.is_empty() { "." } else { &text };

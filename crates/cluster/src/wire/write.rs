@@ -1,4 +1,4 @@
-//! Messages to octets.
+//! Encoding of cluster messages.
 
 use bytes::Bytes;
 use portolan_feed::DesiredRecord;
@@ -19,46 +19,38 @@ use super::kind;
 use super::op;
 use crate::member::MemberId;
 
-/// Types of records, as they stand on the wire.
+/// The wire codes of the record types.
 pub(super) mod rtype {
-    /// IPv4 address.
     pub(crate) const A: u8 = 1;
-    /// Alias.
     pub(crate) const CNAME: u8 = 5;
-    /// Name of an address.
     pub(crate) const PTR: u8 = 12;
-    /// IPv6 address.
     pub(crate) const AAAA: u8 = 28;
 }
 
-/// Packs changes of one set into messages of limited size.
+/// Packs the changes to one record set into delta messages of limited size.
 #[derive(Debug)]
 pub(crate) struct DeltaPacker<'a> {
-    /// The member whose set it is.
+    /// The member that owns the record set.
     pub(crate) owner: &'a MemberId,
-    /// Epoch of the set.
     pub(crate) epoch: u64,
-    /// Largest message, in octets.
+    /// Maximum message size, in octets.
     pub(crate) max_size: usize,
 }
 
-/// Packs entries into one digest of limited size.
+/// Packs entries into one digest message of limited size.
 #[derive(Debug)]
 pub(crate) struct DigestBuilder {
-    /// What comes before the number of entries.
+    /// The encoded fields that precede the entry count.
     head: Vec<u8>,
-    /// The entries.
+    /// The encoded entries.
     body: Vec<u8>,
-    /// Their number.
+    /// The number of entries in `body`.
     count: usize,
-    /// Largest message, in octets.
+    /// Maximum message size, in octets.
     max_size: usize,
 }
 
-// === impl Message ===
-
 impl Message {
-    /// The message as octets.
     pub(crate) fn encode(&self) -> Bytes {
         let out = match self {
             Self::Delta(delta) => {
@@ -137,19 +129,15 @@ impl Message {
     }
 }
 
-// === impl Statement ===
-
 impl DesiredSet {
-    /// Encodes the statement, without provider-specific properties unless they are `understood`.
+    /// Encodes the desired set. Provider-specific properties are included only if `understood` is
+    /// true.
     pub(crate) fn encode(&self, understood: bool) -> Bytes {
         write_desired_set(self, understood && self.has_properties()).into()
     }
 }
 
-// === impl Op ===
-
 impl SetChange {
-    /// The change as octets.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
@@ -168,13 +156,12 @@ impl SetChange {
     }
 }
 
-// === impl Deltas ===
-
 impl DeltaPacker<'_> {
-    /// The messages for changes that make versions `first` and on; none if one
-    /// of them does not fit into a message.
+    /// Packs encoded changes into messages, starting at version `first`. Returns `None` if a single
+    /// change does not fit into a message.
     pub(crate) fn pack(&self, first: u64, ops: &[Vec<u8>]) -> Option<Vec<Bytes>> {
-        // Length and digits of the id, kind, protocol, three numbers.
+        // Upper bound for the header: the id with its length, the kind, the protocol and three
+        // numbers.
         let head = self.owner.as_str().len() + 32;
         let room = self.max_size.checked_sub(head)?;
         let mut messages = Vec::new();
@@ -197,16 +184,14 @@ impl DeltaPacker<'_> {
         Some(messages)
     }
 
-    /// The message that says the set is at `version`.
+    /// Builds an empty delta that announces that the record set is at `version`.
     pub(crate) fn announce(&self, version: u64) -> Bytes {
         write_delta(self.owner, self.epoch, version + 1, &[]).into()
     }
 }
 
-// === impl Digests ===
-
 impl DigestBuilder {
-    /// A digest of `from` without entries, to grow to so many octets at most.
+    /// Starts an empty digest from the member `from`, limited to `max_size` octets.
     pub(crate) fn new(from: &MemberId, reply: bool, max_size: usize) -> Self {
         let mut head = start(kind::DIGEST);
         write_member(&mut head, from);
@@ -219,13 +204,13 @@ impl DigestBuilder {
         }
     }
 
-    /// Adds an entry; false if there is no room for it.
+    /// Adds an entry. Returns `false` if it does not fit.
     pub(crate) fn push(&mut self, entry: &DigestEntry) -> bool {
         let before = self.body.len();
         write_member(&mut self.body, &entry.owner);
         write_set_version(&mut self.body, entry.stamp);
         write_number(&mut self.body, entry.beat);
-        // Two octets count up to 16,383 entries.
+        // A two-octet varint can count up to 16,383 entries.
         if self.head.len() + 2 + self.body.len() > self.max_size {
             self.body.truncate(before);
             return false;
@@ -234,12 +219,10 @@ impl DigestBuilder {
         true
     }
 
-    /// Whether nothing was added.
     pub(crate) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// The message.
     pub(crate) fn finish(self) -> Bytes {
         let mut out = self.head;
         write_count(&mut out, self.count);
@@ -248,7 +231,7 @@ impl DigestBuilder {
     }
 }
 
-/// The message with a whole set, its sources by ascending number.
+/// Encodes a snapshot message. `entries` must be in ascending order of their keys.
 pub(crate) fn snapshot<'a>(
     owner: &MemberId,
     stamp: SetVersion,
@@ -267,12 +250,11 @@ pub(crate) fn snapshot<'a>(
     out.into()
 }
 
-/// The first two octets.
+/// Starts a message with the protocol version and `kind`.
 fn start(kind: u8) -> Vec<u8> {
     vec![PROTOCOL, kind]
 }
 
-/// A delta.
 fn write_delta(owner: &MemberId, epoch: u64, first: u64, ops: &[Vec<u8>]) -> Vec<u8> {
     let mut out = start(kind::DELTA);
     write_member(&mut out, owner);
@@ -285,7 +267,7 @@ fn write_delta(owner: &MemberId, epoch: u64, first: u64, ops: &[Vec<u8>]) -> Vec
     out
 }
 
-/// A varint.
+/// Writes a varint.
 fn write_number(out: &mut Vec<u8>, number: u64) {
     let mut rest = number;
     while rest >= 0x80 {
@@ -295,29 +277,24 @@ fn write_number(out: &mut Vec<u8>, number: u64) {
     out.push((rest & 0x7f) as u8);
 }
 
-/// A length or number of items.
 fn write_count(out: &mut Vec<u8>, count: usize) {
     write_number(out, u64::try_from(count).unwrap_or(u64::MAX));
 }
 
-/// A text.
 fn write_text(out: &mut Vec<u8>, text: &str) {
     write_count(out, text.len());
     out.extend_from_slice(text.as_bytes());
 }
 
-/// A member.
 fn write_member(out: &mut Vec<u8>, member: &MemberId) {
     write_text(out, member.as_str());
 }
 
-/// Where a set is.
 fn write_set_version(out: &mut Vec<u8>, stamp: SetVersion) {
     write_number(out, stamp.epoch);
     write_number(out, stamp.version);
 }
 
-/// What a source asserts.
 fn write_source_records(out: &mut Vec<u8>, source: &SourceRecords) {
     write_text(out, &source.origin);
     write_count(out, source.rows.len());
@@ -326,7 +303,6 @@ fn write_source_records(out: &mut Vec<u8>, source: &SourceRecords) {
     }
 }
 
-/// A record.
 fn write_row(out: &mut Vec<u8>, row: &RecordRow) {
     out.extend_from_slice(row.owner.as_wire());
     out.push(type_of(&row.rdata));
@@ -334,7 +310,6 @@ fn write_row(out: &mut Vec<u8>, row: &RecordRow) {
     row.rdata.write_to(out);
 }
 
-/// The type of a record.
 fn type_of(rdata: &Rdata) -> u8 {
     match rdata {
         Rdata::A(_) => rtype::A,
@@ -344,7 +319,7 @@ fn type_of(rdata: &Rdata) -> u8 {
     }
 }
 
-/// A message of a kind that has the length of its fields before them.
+/// Encodes a message of a kind whose fields are prefixed with their length.
 fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
     let mut out = start(kind);
     write_count(&mut out, fields.len());
@@ -352,7 +327,6 @@ fn with_length(kind: u8, fields: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A statement.
 fn write_desired_set(desired_set: &DesiredSet, with_properties: bool) -> Vec<u8> {
     let mut out = Vec::new();
     write_member(&mut out, &desired_set.from);
@@ -393,7 +367,6 @@ fn write_properties(out: &mut Vec<u8>, record: &DesiredRecord) {
     }
 }
 
-/// A wish.
 fn write_desired_record(out: &mut Vec<u8>, record: &DesiredRecord) {
     out.extend_from_slice(record.name.as_wire());
     write_count(out, record.data.len());
@@ -416,7 +389,7 @@ fn write_desired_record(out: &mut Vec<u8>, record: &DesiredRecord) {
     });
 }
 
-/// A text, cut to what others read.
+/// Writes a string, truncated to the `MAX_ORIGIN` octets that receivers accept.
 fn write_truncated(out: &mut Vec<u8>, text: &str) {
     write_text(out, text.split_at(text.floor_char_boundary(MAX_ORIGIN)).0);
 }

@@ -1,53 +1,57 @@
-//! Who has a name, or almost, and how.
+//! The result of searching containers and services for a name.
 
 use std::sync::Arc;
 
 use crate::model::WorkloadKind;
 
-/// A container or service that has a name, or almost.
+/// A container or service that has a given name or nearly has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerMatch {
-    /// Which of the two it is.
+    /// Whether this is a container or a service.
     pub kind: WorkloadKind,
-    /// Its id.
+    /// The container or service ID.
     pub id: Arc<str>,
-    /// Its name.
+    /// The container or service name.
     pub container: String,
-    /// How it has the name.
+    /// The reason why the DNS name is or is not served.
     pub reason: MatchReason,
-    /// What is wrong with its labels, if it runs and asks in vain that the name is published.
+    /// The label errors that keep the name from being published, if a running container requests
+    /// that.
     pub unpublished: Option<String>,
 }
 
-/// How a container has a name.
+/// The reason why a container does or does not serve a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MatchReason {
-    /// It runs and has the name in this label; none if a pattern or another tool's words
-    /// made it.
+    /// The container runs and has the name in this label. `None` means that the name comes from a
+    /// pattern or another tool's labels.
     Served(Option<String>),
-    /// It has the name, and does not run.
+    /// The container has the name but is not running.
     Stopped,
-    /// It has the name, and is not healthy.
+    /// The container has the name but is not healthy.
     Unhealthy,
-    /// It has the name in a label that is not read. The other one is.
+    /// The name is in a label that is not read (first field). The second field is the most similar
+    /// label that is read.
     WrongLabel(String, String),
-    /// A text stands for the name that is none.
+    /// A label contains this invalid form of the name, such as a URL.
     BadName(String),
-    /// It has the name in a rule for Traefik, and rules are not read.
+    /// The name is in a Traefik rule, but reading rules is not enabled.
     RuleNotRead,
-    /// It would have the name if `only`, which looks at these labels, selected it.
+    /// The container would have the name if the `only` selectors, which use these labels, matched
+    /// it.
     NotSelected(Vec<String>),
-    /// It asks for the name, or for a wildcard that covers it, and is not allowed to have it.
+    /// The container requests the name, or a wildcard that covers it, and screening rejects that.
     NotAllowed {
         /// The cause, as a clause that names what is left out.
         why: String,
-        /// What to do about it.
+        /// The advice on how to fix the problem.
         remedy: &'static str,
     },
-    /// It has the name, and there is no address for it.
+    /// The container has the name, but there is no address to point to.
     NoAddress,
-    /// Nobody has the name; this is nginx-proxy, whose variables are not read.
+    /// No container has the name. This one is nginx-proxy, but reading its variables is not
+    /// enabled.
     VariablesNotRead,
-    /// Nobody has the name; this is a task of a swarm whose services are not read.
+    /// No container has the name. This one is a Swarm task, but Swarm services are not read.
     ServicesNotRead,
 }

@@ -1,4 +1,4 @@
-//! What labels say of a name, and almost say.
+//! Finds the label that gives a container a name, or the error that keeps it from having the name.
 
 use portolan_proto::Name;
 use portolan_text::unquoted;
@@ -14,8 +14,8 @@ use crate::model::ObservedContainer;
 use crate::records::ContainerRecords;
 use crate::screening;
 
-/// The label that gives a container a name, if it has the name. There is none if a pattern
-/// or the words of another tool made the name.
+/// Returns the label that gives the container `name`. Returns `None` if it does not have the name,
+/// and `Some(None)` if the name comes from a pattern or another tool's labels.
 pub(super) fn source_label(
     name: &Name,
     observed: &ObservedContainer,
@@ -33,7 +33,7 @@ pub(super) fn source_label(
     })
 }
 
-/// Whether there is no address that the names of a container could point to.
+/// Returns whether the container's names should point to this host, but the host has no address.
 pub(super) fn lacks_address(observed: &ObservedContainer, config: &DockerConfig) -> bool {
     let request = screening::read(observed.facts(), config);
     let records = ContainerRecords::new(&request);
@@ -41,7 +41,7 @@ pub(super) fn lacks_address(observed: &ObservedContainer, config: &DockerConfig)
     records.follows_host() && !is_own && config.host_ips.borrow().is_empty()
 }
 
-/// What is wrong with the labels of external-dns, if that keeps a name in them from publishers.
+/// Describes the errors in external-dns labels that keep `name` from being published.
 pub(super) fn unpublished(
     name: &Name,
     observed: &ObservedContainer,
@@ -62,7 +62,7 @@ pub(super) fn unpublished(
     (!records.any(|it| it.name == *name) && !problems.is_empty()).then(|| problems.join("; "))
 }
 
-/// What a container has instead of a name that is not its own.
+/// Returns the likely reason why a container that mentions `name` does not have it.
 pub(super) fn near_miss_reason(
     name: &Name,
     observed: &ObservedContainer,
@@ -116,7 +116,7 @@ pub(super) fn near_miss_reason(
     ))
 }
 
-/// The host of what may be a URL or a host with a port.
+/// Extracts the host from a word that may be a URL or a host with a port.
 fn host_of(word: &str) -> Option<&str> {
     let rest = word.split_once("://").map_or(word, |(_, rest)| rest);
     let host = rest.split(['/', '?', '#']).next()?;
@@ -124,8 +124,7 @@ fn host_of(word: &str) -> Option<&str> {
     host.split(':').next().filter(|host| !host.is_empty())
 }
 
-/// The label that is read and looks most like another one: with the most characters in common
-/// at the beginning.
+/// Returns the configured label that shares the longest prefix with `label`.
 fn closest<'l>(label: &str, read: &'l [String]) -> Option<&'l String> {
     let common = |read: &&String| {
         let pairs = read.chars().zip(label.chars());
@@ -134,7 +133,7 @@ fn closest<'l>(label: &str, read: &'l [String]) -> Option<&'l String> {
     read.iter().max_by_key(common)
 }
 
-/// Longest label in octets that is looked into for a name that it is not there for.
+/// Maximum length in octets of an unrelated label that is searched for a name.
 const MAX_SEARCHED_LEN: usize = 4_096;
 
 #[cfg(test)]

@@ -1,22 +1,20 @@
-//! An address of this host.
+//! An address of this host, and whether other hosts can reach it.
 
 use std::net::IpAddr;
 
-/// An address of this host.
+/// An address on one of this host's network interfaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LocalAddress {
-    /// The address.
     pub(super) address: IpAddr,
-    /// The interface that has it.
     pub(super) interface: String,
-    /// Whether the interface leads to one other host only, as those of a VPN do.
+    /// Whether the interface is point-to-point, as VPN interfaces are.
     pub(super) is_tunnel: bool,
-    /// Whether it is meant to stay: neither temporary (RFC 8981), deprecated,
-    /// tentative nor a duplicate (RFC 4862).
+    /// Whether the address is long-lived: not temporary (RFC 8981), deprecated, tentative or a
+    /// duplicate (RFC 4862).
     pub(super) is_stable: bool,
 }
 
-/// Whether another host can reach an address at all.
+/// Returns whether other hosts could reach `address` at all.
 pub(super) fn is_reachable(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(v4) => {

@@ -1,4 +1,4 @@
-//! Whether an address of this host is that of a container.
+//! Detects whether an address of this host belongs to a container that this process runs in.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,13 +12,11 @@ use crate::client::EngineClient;
 use crate::endpoint::EngineEndpoint;
 use crate::model::strip_leading_slash;
 
-/// A container in an engine's list, as far as its addresses go.
+/// The names and addresses of a container in the engine's container list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct ListedContainerJson {
-    /// Its names.
     names: Option<Vec<String>>,
-    /// Its networks.
     network_settings: Option<NetworkSettingsJson>,
 }
 
@@ -26,26 +24,24 @@ struct ListedContainerJson {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct NetworkSettingsJson {
-    /// By name.
     networks: Option<BTreeMap<String, Option<NetworkAddressesJson>>>,
 }
 
-/// What a container has in a network.
+/// A container's addresses in one network.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct NetworkAddressesJson {
-    /// Its IPv4 address, or nothing.
+    /// The IPv4 address, which may be empty.
     #[serde(rename = "IPAddress")]
     v4: Option<String>,
-    /// Its IPv6 address, or nothing.
+    /// The IPv6 address, which may be empty.
     #[serde(rename = "GlobalIPv6Address")]
     v6: Option<String>,
 }
 
-/// The name of the container that an address of this host belongs to, if an
-/// engine says that there is one and the address is at one end of a veth pair:
-/// then this process is in that container, and other hosts do not reach it
-/// there. Of a macvlan, they would.
+/// Returns the name of the container that owns `address`, if the engine lists one and the address
+/// is on a veth interface. This process then runs in that container, and other hosts cannot reach
+/// it at the address. A macvlan address is reachable, so it gives `None`.
 pub async fn container_owning_address(
     endpoint: &EngineEndpoint,
     address: IpAddr,
@@ -60,7 +56,7 @@ pub async fn container_owning_address(
     find_container_name(list?.octets(), address)
 }
 
-/// The name of the container in a list that has an address.
+/// Returns the name of the container that has `address` in the JSON container list.
 fn find_container_name(list: &[u8], address: IpAddr) -> Option<String> {
     let containers: Vec<ListedContainerJson> = serde_json::from_slice(list).ok()?;
     let has_it = |container: &ListedContainerJson| {

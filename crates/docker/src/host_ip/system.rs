@@ -1,4 +1,4 @@
-//! What the system says of this host's addresses.
+//! Reads this host's addresses and routes from the kernel.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,19 +25,17 @@ use nix::sys::socket::socket;
 
 use super::address::LocalAddress;
 
-/// The addresses of this host at one moment.
+/// A snapshot of this host's addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HostAddressSnapshot {
-    /// All of them.
     pub(super) addresses: Vec<LocalAddress>,
-    /// Those that the default routes of IPv4 and IPv6 send from, or the stable
-    /// neighbors of these.
+    /// The source addresses of the IPv4 and IPv6 default routes. A temporary one is replaced by a
+    /// stable address on the same interface.
     pub(super) routed: Vec<IpAddr>,
 }
 
-/// Where no packet is sent to: addresses behind the default route, the ones
-/// for documentation first (RFC 5737, RFC 3849), public ones in case the
-/// former are filtered.
+/// Destinations for looking up the default route; no packet is sent to them. Documentation
+/// addresses (RFC 5737, RFC 3849) come first, then public ones in case those are filtered.
 const ROUTE_PROBES: [[IpAddr; 2]; 2] = [
     [
         IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
@@ -49,32 +47,28 @@ const ROUTE_PROBES: [[IpAddr; 2]; 2] = [
     ],
 ];
 
-/// The kernel's table of IPv6 addresses, of the network that this thread is in.
+/// The kernel's table of IPv6 addresses in this thread's network namespace.
 const IF_INET6: &str = "/proc/thread-self/net/if_inet6";
 
-/// Flags of an IPv6 address that is not to stay: temporary, duplicate,
-/// deprecated, tentative.
+/// The flags that mark an IPv6 address as unstable: temporary, duplicate, deprecated and tentative.
 const UNSTABLE_FLAGS: u8 = 0x01 | 0x08 | 0x20 | 0x40;
 
-/// The message that asks for an interface (rtnetlink(7)).
+/// The netlink message type that requests interface information (rtnetlink(7)).
 const RTM_GETLINK: u16 = 18;
 
-/// Flag of a message that asks.
+/// The netlink flag that marks a message as a request.
 const NLM_F_REQUEST: u16 = 1;
 
-/// Octets of a netlink header and of what is said of an interface.
+/// The size in octets of a netlink header plus the `ifinfomsg` that follows it.
 const HEADERS_LEN: usize = 16 + 16;
 
-/// The attribute that tells what is special about an interface.
+/// The netlink attribute that contains an interface's type-specific information.
 const IFLA_LINKINFO: u16 = 18;
 
-/// The attribute within it that tells its kind.
+/// The attribute within `IFLA_LINKINFO` that contains the interface type.
 const IFLA_INFO_KIND: u16 = 1;
 
-// === impl Host ===
-
 impl HostAddressSnapshot {
-    /// Looks at the host.
     pub(super) fn read() -> Self {
         // Without IPv6 there is no table.
         let unstable = parse_unstable_addresses(&fs::read_to_string(IF_INET6).unwrap_or_default());
@@ -88,7 +82,7 @@ impl HostAddressSnapshot {
             Ok(all) => all
                 .filter_map(|interface| convert_interface_address(interface, &unstable))
                 .collect(),
-            // A sandbox without netlink: these are all that is known.
+            // In a sandbox without netlink, only the source addresses are known.
             Err(_) => sources
                 .iter()
                 .copied()
@@ -106,14 +100,13 @@ impl HostAddressSnapshot {
         host
     }
 
-    /// What is known of an address, if the host has it.
+    /// Returns the entry for `address`, if the host has that address.
     pub(super) fn find(&self, address: IpAddr) -> Option<&LocalAddress> {
         self.addresses.iter().find(|found| found.address == address)
     }
 
-    /// An address that is still there tomorrow. Outgoing packets prefer temporary
-    /// addresses (RFC 8981), which are no good as a target: the stable neighbor on
-    /// the same interface is.
+    /// Returns `address` if it is stable, or else a stable address on the same interface. Outgoing
+    /// packets prefer temporary addresses (RFC 8981), which are unsuitable as a target.
     fn stable_equivalent(&self, address: IpAddr) -> Option<IpAddr> {
         let own = self.find(address)?;
         if own.is_stable {
@@ -130,10 +123,8 @@ impl HostAddressSnapshot {
     }
 }
 
-// === impl Address ===
-
 impl LocalAddress {
-    /// An address of which nothing else is known.
+    /// Creates an entry for an address whose interface is unknown.
     fn without_interface(address: IpAddr) -> Self {
         Self {
             address,
@@ -144,7 +135,7 @@ impl LocalAddress {
     }
 }
 
-/// What the system says of an address of an interface.
+/// Converts an entry of `getifaddrs`. Returns `None` if it has no IP address.
 fn convert_interface_address(
     interface: InterfaceAddress,
     unstable: &BTreeSet<IpAddr>,
@@ -161,7 +152,7 @@ fn convert_interface_address(
     })
 }
 
-/// Whether an address of this host is at one end of a veth pair.
+/// Returns whether `address` is on a veth interface of this host.
 pub(super) fn is_veth(address: IpAddr) -> bool {
     let host = HostAddressSnapshot::read();
     let found = host
@@ -170,7 +161,7 @@ pub(super) fn is_veth(address: IpAddr) -> bool {
     found.as_deref() == Some("veth")
 }
 
-/// The address that packets to `probe` would come from.
+/// Returns the source address that the kernel would use for packets to `probe`.
 fn source_address_for(probe: IpAddr) -> io::Result<IpAddr> {
     let local: IpAddr = match probe {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -181,9 +172,8 @@ fn source_address_for(probe: IpAddr) -> io::Result<IpAddr> {
     Ok(socket.local_addr()?.ip())
 }
 
-/// The addresses that are not to stay, by the kernel's table of IPv6 addresses. A
-/// line has the address, index, prefix length, scope and flags in hexadecimal digits,
-/// and the interface's name.
+/// Parses the kernel's table of IPv6 addresses and returns the unstable ones. Each line contains
+/// the address, index, prefix length, scope and flags in hexadecimal, then the interface name.
 fn parse_unstable_addresses(inet6: &str) -> BTreeSet<IpAddr> {
     let parse_line = |line: &str| {
         let mut fields = line.split_whitespace();
@@ -195,8 +185,8 @@ fn parse_unstable_addresses(inet6: &str) -> BTreeSet<IpAddr> {
     inet6.lines().filter_map(parse_line).collect()
 }
 
-/// What an interface is, in the kernel's word: `veth`, `macvlan`; `None` for a
-/// card. /sys would tell too, but of the network that it was mounted in.
+/// Returns the kernel's type of an interface, such as `veth` or `macvlan`, or `None` for a physical
+/// one. Uses netlink because `/sys` describes the network namespace that it was mounted in.
 fn interface_kind(interface: &str) -> Option<String> {
     let index = if_nametoindex(interface).ok()?;
     let socket = socket(
@@ -226,9 +216,8 @@ fn interface_kind(interface: &str) -> Option<String> {
     Some(text.trim_end_matches('\0').to_owned())
 }
 
-/// The value of an attribute among others: each has its length, which counts
-/// the first four octets, its type and its value, and begins at a multiple of
-/// four.
+/// Returns the value of the netlink attribute of type `wanted`. Each attribute is aligned to four
+/// octets and consists of a length (including the four-octet header), a type and a value.
 fn find_attribute(mut all: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let (head, _) = all.split_first_chunk::<4>()?;
@@ -271,7 +260,7 @@ mod tests {
         assert_eq!(find_attribute(&all, 3), Some(&b"eth0\0"[..]));
         assert_eq!(find_attribute(&all, 4), None);
         for length in 0..all.len() {
-            // It ends, and does not panic.
+            // Must terminate without a panic.
             let _ = find_attribute(&all[..length], 18);
         }
         assert_eq!(find_attribute(&[0; 8], 5), None);

@@ -79,7 +79,7 @@ fn missing_family_is_dropped_unless_it_is_the_last() {
     assert_eq!(world.select_at(0, &[v4, v6], &[v4.0, v6.0]), [v4.0, v6.0]);
     assert_eq!(world.select_at(1, &[v4], &[v4.0]), [v4.0, v6.0]);
     assert_eq!(world.select_at(4, &[v4], &[v4.0]), [v4.0]);
-    // No network at all: nobody is better off without names.
+    // With no network at all, dropping the names would not help anyone.
     assert_eq!(world.select_at(5, &[], &[]), [v4.0]);
     assert_eq!(world.select_at(500, &[], &[]), [v4.0]);
     assert_eq!(world.select_at(501, &[v6], &[v6.0]), [v6.0]);
@@ -104,20 +104,18 @@ fn real_host_yields_only_reachable_addresses() {
     assert!(!host_ips.refresh(start()), "nothing has changed");
 }
 
-/// A host, and what names point to there.
+/// A simulated host whose addresses change over time.
 #[derive(Default)]
 struct SimulatedHost {
-    /// What names point to.
     host_ips: HostIps,
-    /// Addresses whose prefix is on its way out.
+    /// Addresses whose prefix is deprecated.
     deprecated: Vec<&'static str>,
-    /// When it began.
     start: Option<Instant>,
 }
 
 impl SimulatedHost {
-    /// What names point to when the host has these addresses after so many
-    /// seconds, of which these are sent from.
+    /// Gives the host `addresses` at time `second`, with `routed` as the source addresses of the
+    /// default routes. Returns the selected addresses.
     fn select_at(
         &mut self,
         second: u64,

@@ -1,4 +1,4 @@
-//! What the inventory takes and gives.
+//! The outputs of the inventory.
 
 use std::sync::Arc;
 
@@ -9,47 +9,42 @@ use portolan_table::SourceChange;
 use crate::model::ContainerId;
 use crate::names::PackedNames;
 
-/// What to do now.
+/// The work that the caller must carry out after the inventory has handled an input.
 #[derive(Debug, Default)]
 pub(crate) struct InventoryActions {
-    /// For the table.
+    /// Changes to apply to the record table.
     pub(crate) changes: Vec<SourceChange>,
-    /// What other servers are to be told, by source; nothing withdraws it.
+    /// The desired records for `publish`, by source. An empty list withdraws a source's records.
     pub(crate) desired: Vec<(RecordSource, Vec<DesiredRecord>)>,
     /// Containers to inspect.
     pub(crate) inspect: Vec<InspectionRequest>,
-    /// For people.
+    /// Notices to log.
     pub(crate) notices: Vec<ServingNotice>,
-    /// Fetch a list, as soon as may be.
+    /// Whether to fetch the container list as soon as possible.
     pub(crate) relist: bool,
 }
 
 /// A request for an inspection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InspectionRequest {
-    /// The container.
     pub(crate) id: ContainerId,
-    /// Its generation at the time of the request.
+    /// The container's generation at the time of the request.
     pub(super) generation: u64,
 }
 
-/// Something to tell people.
+/// A log-worthy change in the names that a container or service serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ServingNotice {
     /// Names are served from now on.
     Started {
-        /// Container.
         name: Arc<str>,
-        /// Its names.
         hostnames: PackedNames,
     },
     /// Names are no longer served.
     Stopped {
-        /// Container.
         name: Arc<str>,
-        /// Its names.
         hostnames: PackedNames,
     },
-    /// One of the others, said of a service instead of a container.
+    /// A notice about a Swarm service instead of a container.
     Service(Box<Self>),
 }

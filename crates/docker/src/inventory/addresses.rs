@@ -1,4 +1,4 @@
-//! Where names point: the addresses of this host, and those of containers.
+//! Tracks the addresses that names point to: those of this host and those of containers.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,11 +15,8 @@ use crate::model::ObservedContainer;
 use crate::network::ContainerNetworks;
 use crate::records::ContainerRecords;
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// Takes the addresses that this host has now: what is served of it gets
-    /// them.
+    /// Applies new host addresses and re-emits the rows that point to this host.
     pub(crate) fn handle_host_ips(&mut self, host_ips: Vec<IpAddr>) -> InventoryActions {
         let mut actions = InventoryActions::default();
         if self.host_ips != host_ips {
@@ -46,7 +43,7 @@ impl ContainerInventory {
     /// Marks the containers whose target may have become, or ceased to be, an address of this
     /// host. Returns whether a list is needed to read labels again.
     fn invalidate_screening(&mut self) -> bool {
-        // A container without any allowed name is not followed.
+        // A container without any allowed name is not tracked.
         let mut needs_list = self.mislabeled.has_flagged();
         for container in self.containers.values_mut() {
             let records = container.records.as_ref();
@@ -57,8 +54,8 @@ impl ContainerInventory {
         needs_list
     }
 
-    /// Asks again for the addresses of containers that share the network of this one, which
-    /// has entered or left one.
+    /// Requests fresh addresses for the containers that share the network of `host`, which has
+    /// joined or left a network.
     pub(super) fn refresh_shared_addresses(
         &mut self,
         host: &ContainerId,
@@ -77,7 +74,7 @@ impl ContainerInventory {
         }
     }
 
-    /// Notes the own addresses of a container whose names point there.
+    /// Updates the addresses of a container whose names point to its own addresses.
     pub(super) fn update_own_addresses(
         &mut self,
         id: &ContainerId,
@@ -101,7 +98,7 @@ impl ContainerInventory {
         let is_shared = networks.host().is_some();
         let fault = match requested_network {
             _ if !addresses.is_empty() => None,
-            // One that moves is in none for a moment.
+            // A container that moves between networks is briefly in none.
             _ if networks.is_empty() => is_shared.then_some(AddressProblem::UnknownShared),
             Some(network) if !networks.has(network) => Some(AddressProblem::NotInNetwork(
                 labels::missing_network_problem(network, networks),
@@ -120,8 +117,8 @@ impl ContainerInventory {
         }
     }
 
-    /// A container runs, with these addresses: names of others that have left them point
-    /// there no more.
+    /// Expires the lingering names of other containers whose released addresses the running
+    /// container `observed` now uses.
     pub(super) fn expire_reassigned_addresses(
         &mut self,
         observed: &ObservedContainer,

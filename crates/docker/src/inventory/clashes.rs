@@ -1,7 +1,7 @@
-//! Names that patterns give to services of two projects.
+//! Detects derived names that are shared by services of two Compose projects.
 //!
-//! With one address that is as good as one service. With an address each, clients reach
-//! one or the other, and somebody should know.
+//! This is harmless if both have the same address. With different addresses, clients reach one
+//! service or the other, which deserves a warning.
 
 use std::collections::HashMap;
 use std::collections::HashSet;
@@ -17,34 +17,33 @@ use super::container::TrackedContainer;
 use super::faults::InventoryProblem;
 use crate::pattern::DerivedNames;
 
-/// How long after a change names are compared: of many changes, once.
+/// The delay between a change and the next comparison of names, so that a burst of changes is
+/// compared once.
 const DEBOUNCE_DELAY: Duration = Duration::from_secs(1);
 
-/// What is known of such names.
+/// A debounced detector of derived names that two Compose projects share.
 #[derive(Debug, Default)]
 pub(super) struct NameClashDetector {
-    /// When to compare names.
+    /// The time of the next comparison.
     due: Option<Instant>,
     /// The outcome of the last comparison.
     faults: Vec<InventoryProblem>,
 }
 
-/// The containers that have a name.
+/// A summary of the containers that share one derived name.
 struct NameOwners<'a> {
-    /// The project of the first one.
+    /// The project of the first container.
     project: &'a Arc<str>,
-    /// Where the name points there.
+    /// The record data of the first container.
     data: Vec<Rdata>,
-    /// Another project.
+    /// The first project that differs from `project`.
     other: Option<&'a Arc<str>>,
-    /// Whether the name points elsewhere, too.
+    /// Whether any container's record data differs from `data`.
     has_different_data: bool,
 }
 
-// === impl Clashes ===
-
 impl NameClashDetector {
-    /// Notes that names have changed.
+    /// Schedules a comparison because names have changed.
     pub(super) fn note_change(&mut self, now: Instant) {
         self.due.get_or_insert(now + DEBOUNCE_DELAY);
     }
@@ -53,13 +52,13 @@ impl NameClashDetector {
         &self.faults
     }
 
-    /// When to compare names.
+    /// Returns the time of the next comparison, if one is scheduled.
     pub(super) fn due(&self) -> Option<Instant> {
         self.due
     }
 
-    /// Compares names if that is due. Each container comes with the addresses that its
-    /// names point to unless it says otherwise.
+    /// Looks for clashes if a comparison is due. Each container is paired with its default target
+    /// addresses.
     pub(super) fn find<'a>(
         &mut self,
         now: Instant,

@@ -1,4 +1,4 @@
-//! One container: what is known of it, and what the table has of it.
+//! The tracked state of one container, including its rows in the record table.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,111 +15,104 @@ use crate::model::HealthStatus;
 use crate::model::ProcessState;
 use crate::records::ContainerRecords;
 
-/// A container.
+/// The inventory's state for one container.
 #[derive(Debug)]
 pub(super) struct TrackedContainer {
-    /// Its name.
     pub(super) name: Arc<str>,
-    /// Whether it has a process, as far as we know.
+    /// The last known state of the container's process.
     pub(super) process: ProcessState,
-    /// Whether the list that is being read has it.
+    /// Whether the container appears in the list that is being processed.
     pub(super) is_listed: bool,
-    /// Its health.
     pub(super) health: HealthStatus,
-    /// Whether its health may be another by now.
+    /// Whether `health` may be out of date.
     pub(super) is_health_stale: bool,
     /// The health check whose result is awaited.
     pub(super) pending_check: Option<Box<PendingCheck>>,
-    /// What its names amount to, once its labels are known.
+    /// The records that the container requests, or `None` until its labels are known.
     pub(super) records: Option<ContainerRecords>,
-    /// The project that it belongs to, if that tells its names from others.
+    /// The Compose project, set only if derived names could clash with those of another project.
     pub(super) project: Option<Arc<str>>,
-    /// Whether it has had another name when they were read.
+    /// Whether the container was renamed after `records` was computed.
     pub(super) is_renamed: bool,
-    /// Whether the addresses of this host have changed since its names were screened.
+    /// Whether the host addresses changed after the container's names were screened.
     pub(super) is_screening_stale: bool,
-    /// What an inspection told, if that names it.
+    /// The inspection details, kept only if names depend on them.
     pub(super) details: Option<Arc<ContainerDetails>>,
-    /// Whether its aliases may be others by now.
+    /// Whether the aliases in `details` may be out of date.
     pub(super) are_details_stale: bool,
-    /// Its own addresses, if its names point there and they are known.
+    /// The container's own addresses, if its names point to them and they are known.
     pub(super) addresses: Option<Arc<[IpAddr]>>,
-    /// Whether they may be others by now.
+    /// Whether `addresses` may be out of date.
     pub(super) is_address_stale: bool,
-    /// Whether it may have got the address of another one, to which names still point.
+    /// Whether the container may have been assigned an address that another container's names still
+    /// point to.
     pub(super) may_reuse_address: bool,
-    /// The container whose network it shares, if they are those.
+    /// The container whose network this one shares, if `addresses` come from there.
     pub(super) network_host: Option<ContainerId>,
-    /// Why they are missing, if they are.
+    /// The reason why `addresses` are missing.
     pub(super) address_fault: Option<Box<AddressProblem>>,
-    /// Its rows in the table.
+    /// The state of the container's rows, or `None` if it has none in the table.
     pub(super) served: Option<ServedContainer>,
-    /// Where its inspection stands.
     pub(super) inspection: InspectionState,
-    /// Changes with every event; tells whether an inspection is out of date.
+    /// Changes with every event, so that outdated inspections can be recognized.
     pub(super) generation: u64,
-    /// Time of the last event, on the engine's clock.
+    /// The time of the last event, in Unix nanoseconds on the engine's clock.
     pub(super) last_event: i64,
 }
 
-/// What the table has of a container.
+/// The state of a container's rows in the record table.
 #[derive(Debug)]
 pub(super) struct ServedContainer {
-    /// The name that the owner of the rows goes by.
+    /// The container name under which the rows were emitted.
     pub(super) name: Arc<str>,
-    /// Whether they are on standby.
+    /// Whether the rows are on standby.
     pub(super) is_standby: bool,
-    /// Whether they are not what they should be.
+    /// Whether the rows must be emitted again.
     pub(super) is_outdated: bool,
-    /// When to withdraw them, if the container is gone.
+    /// The time to withdraw the rows, set once the container is gone.
     pub(super) until: Option<Instant>,
-    /// What patterns made of names that the container had before.
+    /// Derived names that linger after the container was renamed.
     pub(super) former: Vec<FormerName>,
 }
 
-/// What patterns made of a name that a container had before.
+/// A previous name of a renamed container, whose derived DNS names still linger.
 #[derive(Debug)]
 pub(super) struct FormerName {
-    /// The name.
     pub(super) name: Arc<str>,
-    /// What the container asked for then.
+    /// The records that the container requested under this name.
     pub(super) records: ContainerRecords,
-    /// When to withdraw the rows.
+    /// The time to withdraw the rows.
     pub(super) until: Instant,
 }
 
-/// Where an inspection stands.
+/// The progress of a container's inspection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InspectionState {
-    /// None is needed.
+    /// No inspection is needed.
     Idle,
-    /// One is under way.
+    /// A request is in flight.
     InFlight {
-        /// Failures before.
         failures: u32,
-        /// The container's generation when it was asked for.
+        /// The container's generation at the time of the request.
         generation: u64,
     },
-    /// One was refused: [`Refusals`] says when it is asked for again.
+    /// The request was refused; [`RefusalBackoff`] schedules the retry.
     ///
-    /// [`Refusals`]: super::refusals::Refusals
+    /// [`RefusalBackoff`]: super::refusals::RefusalBackoff
     Refused,
-    /// One failed.
+    /// The request failed and waits for its retry.
     Waiting {
-        /// Failures so far.
         failures: u32,
-        /// When to try again.
+        /// The time of the retry.
         at: Instant,
     },
 }
 
-/// How many inspections in a row have to fail before that is a fault. They take 3 s.
+/// The number of consecutive failed inspections that is reported as a fault. With backoff they take
+/// 3 s.
 const MAX_FAILURES: u32 = 6;
 
-// === impl Container ===
-
 impl TrackedContainer {
-    /// A container of which only the name is known.
     pub(super) fn new(name: &str) -> Self {
         Self {
             name: Arc::from(name),
@@ -146,7 +139,7 @@ impl TrackedContainer {
         }
     }
 
-    /// Its process begins: what its health check said before is void.
+    /// Marks the container as running and discards its previous health status.
     pub(super) fn start(&mut self) {
         self.process = ProcessState::Running;
         self.pending_check = None;
@@ -156,8 +149,8 @@ impl TrackedContainer {
         }
     }
 
-    /// Its addresses may be others from now on. It is asked for once more even if that was
-    /// refused: then a list is fetched, which may have them.
+    /// Marks the addresses as stale. Inspects again even after a refusal, because a second refusal
+    /// triggers a list, which may contain them.
     pub(super) fn invalidate_address(&mut self) {
         self.is_address_stale = true;
         if self.inspection == InspectionState::Refused {
@@ -165,7 +158,7 @@ impl TrackedContainer {
         }
     }
 
-    /// Gives it a name.
+    /// Sets the container's name, unless `name` is missing or empty.
     pub(super) fn rename(&mut self, name: Option<&str>) {
         if let Some(name) = name.filter(|name| !name.is_empty() && **name != *self.name) {
             self.name = Arc::from(name);
@@ -173,7 +166,7 @@ impl TrackedContainer {
         }
     }
 
-    /// Whether it has to be told what names are made from.
+    /// Returns whether the container's records must be computed, or computed again.
     pub(super) fn lacks_names(&self, config: &DockerConfig) -> bool {
         self.records.is_none()
             || self.is_screening_stale
@@ -181,24 +174,24 @@ impl TrackedContainer {
             || config.needs_details() && (self.details.is_none() || self.are_details_stale)
     }
 
-    /// Whether its names point to addresses of its own.
+    /// Returns whether the container's names point to its own addresses.
     pub(super) fn has_own_target(&self, config: &DockerConfig) -> bool {
         let records = self.records.as_ref();
         records.is_some_and(|records| records.own_networks(config).is_some())
     }
 
-    /// Whether it has to be told which addresses it has.
+    /// Returns whether the container's own addresses are needed but unknown or stale.
     pub(super) fn lacks_address(&self, config: &DockerConfig) -> bool {
         self.has_own_target(config) && (self.addresses.is_none() || self.is_address_stale)
     }
 
-    /// Returns whether it is served with the addresses of this host.
+    /// Returns whether the container is served with the addresses of this host.
     pub(super) fn uses_host(&self) -> bool {
         let own = self.addresses.as_deref().unwrap_or_default();
         self.served.is_some() && self.records.as_ref().is_some_and(|it| it.uses_host(own))
     }
 
-    /// Whether it is known to have nothing to serve.
+    /// Returns whether the container is known to have no rows to serve.
     pub(super) fn has_no_rows(&self) -> bool {
         self.records
             .as_ref()
@@ -231,7 +224,7 @@ impl TrackedContainer {
         })
     }
 
-    /// Whether it should be served.
+    /// Returns whether the container should be served.
     pub(super) fn is_eligible(&self, config: &DockerConfig) -> bool {
         let has_rows = self
             .records
@@ -251,13 +244,13 @@ impl TrackedContainer {
             }
     }
 
-    /// Whether its names stay until it is removed. Not where they point to its own address:
-    /// its engine gives that to others.
+    /// Returns whether the names stay after a stop until the container is removed. They never do if
+    /// they point to its own address, which the engine reassigns.
     fn is_kept_stopped(&self, config: &DockerConfig) -> bool {
         config.keeps_stopped && !self.has_own_target(config)
     }
 
-    /// Whether it was found stopped, and may have names that stay and take an inspection.
+    /// Returns whether a stopped container needs an inspection to find the names that it keeps.
     pub(super) fn lacks_kept_names(&self, config: &DockerConfig) -> bool {
         !matches!(self.process, ProcessState::Running | ProcessState::Removed)
             && self.is_kept_stopped(config)
@@ -265,15 +258,14 @@ impl TrackedContainer {
             && self.details.is_none()
     }
 
-    /// Whether its names stay while its engine is about to start it again: it
-    /// is not stopped. Not where only healthy containers are wanted, and not
-    /// where nothing is to outlive a process.
+    /// Returns whether the names stay while the engine restarts the container. They do not if
+    /// `healthy_only` applies to it or the linger time is zero.
     fn is_kept_restarting(&self, config: &DockerConfig) -> bool {
         let may_be_unhealthy = !config.healthy_only || self.health == HealthStatus::Unchecked;
         may_be_unhealthy && !config.linger.is_zero()
     }
 
-    /// Asks for an inspection if something that matters is not known.
+    /// Requests an inspection if needed information is missing.
     pub(super) fn inspect_if_needed(
         &mut self,
         id: &ContainerId,

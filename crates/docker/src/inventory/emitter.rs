@@ -1,4 +1,4 @@
-//! What the table is told of one container or service.
+//! Emits the rows and desired records of one container or service.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use crate::model::ContainerId;
 use crate::model::WorkloadKind;
 use crate::records::ContainerRecords;
 
-/// The addresses that the names of a container point to, if it says nothing else: its
-/// `own`, if they are wanted and there are any, or those of the host.
+/// Returns the default target addresses of a container: its `own` if names are to point there and
+/// it has any, otherwise those of the host.
 pub(super) fn default_addresses<'a>(
     records: &ContainerRecords,
     own: Option<&'a [IpAddr]>,
@@ -27,22 +27,16 @@ pub(super) fn default_addresses<'a>(
     own.unwrap_or(host_ips)
 }
 
-/// Tells the table of one container or service.
+/// A builder of the table changes and desired records for one container or service.
 pub(super) struct RowEmitter<'a> {
-    /// What is wanted.
     pub(super) config: &'a DockerConfig,
-    /// The addresses that its names point to, unless it has others.
+    /// The addresses that names point to unless they have an explicit target.
     pub(super) host_ips: &'a [IpAddr],
-    /// Which of the two it is.
     pub(super) kind: WorkloadKind,
-    /// Its id.
     pub(super) id: &'a ContainerId,
 }
 
-// === impl Teller ===
-
 impl<'a> RowEmitter<'a> {
-    /// Tells of a container.
     pub(super) fn for_container(
         id: &'a ContainerId,
         config: &'a DockerConfig,
@@ -56,8 +50,7 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Tells what a container asks for under a name; on standby if it is about to
-    /// start again.
+    /// Emits the rows and desired records of `records` under the source name `name`.
     pub(super) fn emit(
         &self,
         name: &Arc<str>,
@@ -93,7 +86,7 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Tells what patterns made of a name that the container had before.
+    /// Emits the derived rows of a previous container name.
     pub(super) fn emit_former(&self, former: &FormerName, actions: &mut InventoryActions) {
         if let Some(derived) = &self.config.derived {
             let public = former.records.public(self.config);
@@ -103,7 +96,8 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Withdraws what was told under a name, with what patterns made or without.
+    /// Withdraws everything that was emitted under `name`. Derived rows are withdrawn only if
+    /// `with_derived` is set.
     pub(super) fn withdraw(
         &self,
         name: &Arc<str>,
@@ -120,21 +114,20 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Withdraws what patterns made.
+    /// Withdraws the derived rows that were emitted under `name`.
     pub(super) fn withdraw_derived(&self, name: &Arc<str>, actions: &mut InventoryActions) {
         if let Some(derived) = &self.config.derived {
             self.push(derived.layer, name, Vec::new(), actions);
         }
     }
 
-    /// The owner of the rows, by the name that it goes by.
+    /// Returns the source that owns the rows emitted under `name`.
     fn source(&self, name: &Arc<str>) -> RecordSource {
         let member = Arc::clone(&self.config.member);
         self.kind
             .source(member, Arc::clone(self.id), Arc::clone(name))
     }
 
-    /// Adds a change.
     fn push(
         &self,
         layer: LayerId,

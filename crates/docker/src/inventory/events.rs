@@ -1,4 +1,4 @@
-//! What events say of containers.
+//! Applies engine events to the inventory.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,14 +13,12 @@ use crate::model::EventAction;
 use crate::model::HealthStatus;
 use crate::model::ProcessState;
 
-/// How far apart two events can be and still arrive in the wrong order. An
-/// event that is older still means that the engine's clock was set back.
+/// The maximum time in nanoseconds between two events that arrive out of order. An even older event
+/// means that the engine's clock was set back.
 const REORDER_WINDOW: i64 = 10_000_000_000;
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// Takes an event.
+    /// Applies an event and returns the resulting actions.
     pub(crate) fn handle_event(&mut self, event: ContainerEvent, now: Instant) -> InventoryActions {
         let mut actions = InventoryActions::default();
         if self.is_outdated(&event) {
@@ -47,7 +45,7 @@ impl ContainerInventory {
         match action {
             EventAction::Start | EventAction::Unpause => self.on_running(&event, now),
             EventAction::Restart => {
-                // A start has come before; a death may have come in between.
+                // A `start` event came before this one, but a `die` may have come in between.
                 let known = self
                     .containers
                     .get(&id)
@@ -80,8 +78,8 @@ impl ContainerInventory {
                 }
             }
             EventAction::Network | EventAction::PodmanNetwork => {
-                // Podman lists a container with the addresses that it shares, and does not say
-                // whose they are.
+                // Podman lists a container with its shared addresses, without naming the container
+                // that owns them.
                 actions.relist = action == EventAction::PodmanNetwork;
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.invalidate_address();
@@ -99,7 +97,7 @@ impl ContainerInventory {
         actions
     }
 
-    /// Whether an event was overtaken by one that came after it.
+    /// Returns whether a newer event for the same container was already applied.
     fn is_outdated(&self, event: &ContainerEvent) -> bool {
         let Some(container) = self.containers.get(&event.id) else {
             return false;
@@ -108,8 +106,8 @@ impl ContainerInventory {
         event.time != 0 && container.last_event != 0 && age > 0 && age < REORDER_WINDOW
     }
 
-    /// An event says that a container runs from now on. Some engines leave
-    /// its labels out: then it is of interest until they are known.
+    /// Handles a `start` or `unpause` event. Some engines omit the labels, so the container is
+    /// tracked until they are known.
     fn on_running(&mut self, event: &ContainerEvent, now: Instant) {
         let ContainerEvent { id, labels, .. } = event;
         let name = event.name.as_deref();
@@ -129,14 +127,14 @@ impl ContainerInventory {
         }
     }
 
-    /// An event shows that a container runs, by the way. It does not bring
-    /// back one that has stopped: such an event may come late.
+    /// Handles an event that implies a running container. It does not revive a stopped container,
+    /// because such an event may arrive late.
     fn on_seen_running(&mut self, id: &ContainerId, health: Option<HealthStatus>) {
         if let Some(container) = self.containers.get_mut(id)
             && container.process == ProcessState::Running
         {
             match health {
-                // It says that there was a check, and not how it went.
+                // The event reports a health check without its result.
                 Some(HealthStatus::Unknown) => container.is_health_stale = true,
                 Some(health) => {
                     container.health = health;
@@ -148,7 +146,7 @@ impl ContainerInventory {
         }
     }
 
-    /// An event says that a container has no process any more.
+    /// Handles an event that reports the end of a container's process.
     fn on_gone(&mut self, id: &ContainerId, process: ProcessState) {
         if let Some(container) = self.containers.get_mut(id) {
             container.process = process;

@@ -1,4 +1,4 @@
-//! What is currently wrong with containers and services.
+//! The current faults of containers and services, such as invalid labels or unknown addresses.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use crate::flagged::FlaggedName;
 use crate::labels::{IgnoredValues, LabelRequest, MisspelledTarget};
 use crate::model::{ContainerId, WorkloadKind};
 
-/// How many flagged names of one container or service are reported as problems.
+/// Maximum number of flagged names per container or service that are reported as problems.
 const MAX_FLAGGED: usize = 5;
 
-/// A lasting state that an operator should know about. `name` is that of a container or service
-/// unless it is a DNS name.
+/// A persistent problem of a container or service that an operator should know about. `name` is the
+/// container or service name, except in `Clash`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum InventoryProblem {
     Labels {
@@ -52,7 +52,7 @@ pub(crate) enum InventoryProblem {
         projects: [String; 2],
         instead: String,
     },
-    /// The limit is reached, and `name` is the first one that is not followed.
+    /// The limit is reached, and `name` is the first container or service that is not tracked.
     TooMany { kind: WorkloadKind, name: Arc<str> },
 }
 
@@ -65,7 +65,7 @@ pub(super) struct MislabeledWorkload {
     pub(super) faults: Arc<LabelDiagnostics>,
 }
 
-/// What is wrong with the labels of one container or service.
+/// The problems with the labels of one container or service.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LabelDiagnostics {
     pub(crate) ignored: IgnoredValues,
@@ -75,18 +75,16 @@ pub(crate) struct LabelDiagnostics {
     pub(crate) zone: Option<Name>,
 }
 
-/// Why a container's own address is not known.
+/// The reason why a container's own address is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AddressProblem {
-    /// It is not in the network that its label asks for.
+    /// The container is not in the network that its label names.
     NotInNetwork(IgnoredValues),
-    /// The engine does not know it.
+    /// The engine reports no address.
     Unknown,
     /// The container whose network it shares is stopped or gone, or has no known address.
     UnknownShared,
 }
-
-// === impl Offender ===
 
 impl MislabeledWorkload {
     fn into_faults(self) -> Vec<InventoryProblem> {
@@ -115,7 +113,8 @@ impl MislabeledWorkload {
         all
     }
 
-    /// Returns a witness if `name` is left out of this container or service.
+    /// Returns a match for `explain` if this container or service requests `name` and screening
+    /// rejected it.
     fn rejection_match(&self, name: &Name) -> Option<ContainerMatch> {
         let mut covering = self.faults.flagged.iter().filter(|it| it.covers(name));
         let reason = covering.find_map(|flagged| {
@@ -133,10 +132,8 @@ impl MislabeledWorkload {
     }
 }
 
-// === impl LabelFaults ===
-
 impl LabelDiagnostics {
-    /// Returns what is wrong with a request, if anything.
+    /// Collects the problems of a request. Returns `None` if it has none.
     pub(super) fn from_request(request: LabelRequest) -> Option<Arc<Self>> {
         let is_malformed = request.problems.count > 0 || request.misspelt.is_some();
         (is_malformed || !request.flagged.is_empty()).then(|| {
@@ -149,8 +146,6 @@ impl LabelDiagnostics {
         })
     }
 }
-
-// === impl Inventory ===
 
 impl ContainerInventory {
     /// Returns all current faults. The cost depends on their number, not on that of the containers.
@@ -179,7 +174,7 @@ impl ContainerInventory {
         self.refusals.due().is_some()
     }
 
-    /// Returns the running containers and services that ask for a name and are not allowed it.
+    /// Returns the running containers and services whose request for `name` was rejected.
     pub(crate) fn rejected_matches(&self, name: &Name) -> impl Iterator<Item = ContainerMatch> {
         self.offenders().filter_map(|it| it.rejection_match(name))
     }

@@ -1,4 +1,4 @@
-//! What inspections say of containers, and when they are tried again.
+//! Applies inspection results to the inventory and retries failed inspections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,16 +15,13 @@ use crate::model::HealthStatus;
 use crate::model::InspectionResult;
 use crate::model::ProcessState;
 
-/// Delay before a failed inspection is tried again, doubled each time.
+/// The delay before the first retry of a failed inspection. It doubles with each failure.
 const INITIAL_INSPECT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Longest such delay.
 pub(super) const MAX_INSPECT_BACKOFF: Duration = Duration::from_secs(10);
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// Takes the outcome of an inspection.
+    /// Applies the result of an inspection and returns the resulting actions.
     pub(crate) fn handle_inspect(
         &mut self,
         ticket: &InspectionRequest,
@@ -50,7 +47,7 @@ impl ContainerInventory {
         let is_current = requested_generation == container.generation;
         match outcome {
             InspectionResult::Failed => {
-                // A proxy may let a list pass, which has addresses as well.
+                // A proxy may still allow the list, which also contains addresses.
                 actions.relist =
                     container.lacks_address(&self.config) || container.may_reuse_address;
                 let factor = 1_u32.checked_shl(failures).unwrap_or(u32::MAX);
@@ -63,7 +60,7 @@ impl ContainerInventory {
                 self.deadlines.insert((at, Arc::clone(id)));
             }
             InspectionResult::Refused => {
-                // As above.
+                // A proxy may still allow the list, which also contains addresses.
                 actions.relist =
                     container.lacks_address(&self.config) || container.may_reuse_address;
                 container.inspection = InspectionState::Refused;
@@ -97,7 +94,7 @@ impl ContainerInventory {
                     self.expire_reassigned_addresses(&observed, now, &mut actions);
                     self.update_own_addresses(id, observed.networks.as_ref());
                 }
-                // A list under way may have more containers.
+                // A pending list may contain more containers.
                 if self.touched.is_none() {
                     self.unused_networks.review();
                 }
@@ -115,14 +112,14 @@ impl ContainerInventory {
         actions
     }
 
-    /// Asks for one of the containers again whose inspection was refused, if that is due.
+    /// Retries one refused inspection if a retry is due.
     pub(super) fn retry_refused(&mut self, now: Instant, actions: &mut InventoryActions) {
         if let Some(id) = self.refusals.retry(now, refused(&self.containers)) {
             self.retry_inspection(&id, now, actions);
         }
     }
 
-    /// Asks for a container again whose inspection was refused.
+    /// Requests a refused inspection again.
     fn retry_inspection(&mut self, id: &ContainerId, now: Instant, actions: &mut InventoryActions) {
         if let Some(container) = self.containers.get_mut(id) {
             container.inspection = InspectionState::Idle;
@@ -131,7 +128,7 @@ impl ContainerInventory {
     }
 }
 
-/// The containers whose inspection was refused, in order.
+/// Returns the containers whose inspection was refused, ordered by ID.
 fn refused(
     containers: &BTreeMap<ContainerId, Box<TrackedContainer>>,
 ) -> impl Iterator<Item = &ContainerId> + Clone {

@@ -1,9 +1,8 @@
-//! Bounds of what the inventory keeps.
+//! Limits on the state that the inventory keeps.
 
 use std::time::Duration;
 
-/// How many containers are followed.
+/// Maximum number of tracked containers.
 pub(super) const MAX_CONTAINERS: usize = 65_536;
 
-/// Longest linger time.
 pub(super) const MAX_LINGER: Duration = Duration::from_hours(24 * 365);

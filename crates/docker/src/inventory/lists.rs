@@ -1,4 +1,4 @@
-//! What lists say of containers and services.
+//! Applies container and service lists to the inventory.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,16 +14,14 @@ use crate::model::ObservedContainer;
 use crate::model::ProcessState;
 use crate::swarm::SwarmService;
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// Notes that a list is asked for now.
+    /// Records that a container list is being requested.
     pub(crate) fn begin_list(&mut self, now: Instant) {
         self.touched = Some(self.ended.recent(now));
     }
 
-    /// Takes a list of all containers that run or are about to, and of stopped ones where
-    /// their names are kept.
+    /// Applies a list of all running and restarting containers, which includes stopped ones if
+    /// `keeps_stopped` is set.
     pub(crate) fn handle_list(&mut self, list: ContainerList, now: Instant) -> InventoryActions {
         let mut actions = InventoryActions::default();
         let touched = self.touched.take().unwrap_or_default();
@@ -35,8 +33,8 @@ impl ContainerInventory {
         let is_tracked = |id: &str| self.containers.contains_key(id);
         self.mislabeled
             .prepare_for_list(|id| touched.contains(id), is_tracked);
-        // What is kept comes first, what is said afterwards: what is freed
-        // between pieces that stay is memory lost.
+        // Allocate long-lived state first and the changes afterwards: memory that is freed between
+        // long-lived allocations is lost to fragmentation.
         let with_stopped = self.config.keeps_stopped;
         list.for_each(|observed| {
             let is_wanted = with_stopped || observed.is_alive();
@@ -64,7 +62,7 @@ impl ContainerInventory {
         actions
     }
 
-    /// Takes a list of all services of the swarm.
+    /// Applies a list of all Swarm services.
     pub(crate) fn handle_services(
         &mut self,
         list: &[SwarmService],
@@ -73,7 +71,7 @@ impl ContainerInventory {
         self.services.handle_list(list, &self.host_ips, now)
     }
 
-    /// A list shows that a container runs or is about to.
+    /// Updates a container from its entry in a list.
     fn on_listed(&mut self, observed: &ObservedContainer, now: Instant) {
         let id = &observed.id;
         let has_names = labels::has_names(&observed.labels, self.config.label_options());
@@ -92,12 +90,12 @@ impl ContainerInventory {
         }
         container.is_listed = true;
         container.rename(Some(&observed.name));
-        // The list is the truth: the engine's clock may have been set back.
+        // The list is authoritative: the engine's clock may have been set back.
         container.last_event = 0;
-        // A list does not tell the networks that are those of another container.
+        // A list omits networks that are shared from another container.
         container.is_address_stale |= observed.networks.is_none();
         self.update_records(id, observed.facts(), now);
-        // Others have no address.
+        // Only running containers have addresses.
         if observed.process == ProcessState::Running {
             self.update_own_addresses(id, observed.networks.as_ref());
         }

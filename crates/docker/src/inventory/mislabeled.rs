@@ -1,5 +1,5 @@
-//! Containers with labels that cannot be used. They are kept apart from the others, because
-//! one without any usable name is not followed.
+//! Tracks containers with invalid labels. They are stored separately, because the inventory does
+//! not track a container without any usable name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::faults::{LabelDiagnostics, MislabeledWorkload};
 use crate::model::{ContainerEvent, ContainerId, EventAction, WorkloadKind};
 
-/// Containers with labels that cannot be used, by id.
+/// The containers with invalid labels, by ID.
 #[derive(Debug, Default)]
 pub(super) struct MislabeledContainers(BTreeMap<ContainerId, MislabeledEntry>);
 
@@ -18,10 +18,7 @@ struct MislabeledEntry {
     faults: Arc<LabelDiagnostics>,
 }
 
-/// How many are remembered.
 const MAX_MISLABELED: usize = 4_096;
-
-// === impl Mislabeled ===
 
 impl MislabeledContainers {
     /// Counts the running containers that have ignored labels.
@@ -46,7 +43,7 @@ impl MislabeledContainers {
         })
     }
 
-    /// Notes what has come of reading the labels of a container.
+    /// Stores the result of parsing a container's labels. `None` removes the container.
     pub(super) fn note(
         &mut self,
         id: &ContainerId,
@@ -68,7 +65,6 @@ impl MislabeledContainers {
         }
     }
 
-    /// Takes an event.
     pub(super) fn handle_event(&mut self, event: &ContainerEvent) {
         let Some(entry) = self.0.get_mut(&event.id) else {
             return;
@@ -83,15 +79,14 @@ impl MislabeledContainers {
         }
     }
 
-    /// Notes whether a container runs.
     pub(super) fn set_running(&mut self, id: &str, is_running: bool) {
         if let Some(entry) = self.0.get_mut(id) {
             entry.is_running = is_running;
         }
     }
 
-    /// Prepares for a list, which tells which containers run, except for those that events
-    /// have touched. The labels of those that are not followed are read again.
+    /// Prepares for a list, which will show which containers run, except for those that had an
+    /// event meanwhile. Untracked containers are dropped, so that their labels are parsed again.
     pub(super) fn prepare_for_list(
         &mut self,
         is_touched: impl Fn(&str) -> bool,

@@ -1,4 +1,4 @@
-//! Reads which names a container asks for.
+//! Determines which names a container requests.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,11 +13,9 @@ use crate::model::ProcessState;
 use crate::records::ContainerRecords;
 use crate::screening;
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// Reads what a container asks for, unless that is known. Its labels never change;
-    /// its name may.
+    /// Computes the records that a container requests, unless they are up to date. Its labels never
+    /// change, but its name may.
     pub(super) fn update_records(
         &mut self,
         id: &ContainerId,

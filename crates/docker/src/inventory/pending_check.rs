@@ -6,15 +6,15 @@
 
 use std::time::{Duration, Instant};
 
-/// How long a result is waited for: twice the default timeout of a check.
+/// The maximum wait for a result: twice the default timeout of a health check.
 const MAX_WAIT: Duration = Duration::from_mins(1);
 
 const MIN_POLL_DELAY: Duration = Duration::from_millis(200);
 
 const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
 
-/// How long before its event a check may have ended, in nanoseconds. This keeps an engine that
-/// sends the event after the check from being polled.
+/// The time in nanoseconds by which a check may have ended before its event. This avoids polling an
+/// engine that sends the event after the check.
 const EVENT_LAG: i64 = 500_000_000;
 
 /// A health check whose result has not been seen yet.
@@ -23,11 +23,9 @@ pub(super) struct PendingCheck {
     /// The time of the event, in nanoseconds since 1970 on the engine's clock.
     announced: i64,
     since: Instant,
-    /// When to inspect the container.
+    /// The time of the next inspection.
     pub(super) due: Instant,
 }
-
-// === impl PendingCheck ===
 
 impl PendingCheck {
     pub(super) fn new(announced: i64, now: Instant) -> Self {
@@ -38,7 +36,7 @@ impl PendingCheck {
         }
     }
 
-    /// Takes the end of the latest check in an inspection. Returns the time of the next
+    /// Handles an inspection whose latest check ended at `checked_at`. Returns the time of the next
     /// inspection, or `None` if the wait is over.
     pub(super) fn handle_inspection(
         &mut self,

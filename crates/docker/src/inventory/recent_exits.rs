@@ -1,8 +1,8 @@
-//! Containers that have just ended.
+//! Remembers containers that have just exited.
 //!
-//! An engine says that a process has ended before it has cleaned up after it. Until then, for
-//! some milliseconds or on a busy machine for longer, its list still has the container among
-//! those that run: such a list has no say about it.
+//! An engine sends the `die` event before it has cleaned up. Until then, for some milliseconds or
+//! longer on a busy machine, its list still shows the container as running, so such a list is
+//! ignored for that container.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -12,17 +12,15 @@ use std::time::Instant;
 use super::limits::MAX_CONTAINERS;
 use crate::model::ContainerId;
 
-/// How long an engine may take to clean up.
+/// The time that an engine may take to clean up after a container exits.
 pub(super) const CLEANUP_WINDOW: Duration = Duration::from_secs(10);
 
-/// The containers, and when they ended.
+/// The containers that exited recently, with the time of each exit.
 #[derive(Debug, Default)]
 pub(super) struct RecentExits(BTreeMap<ContainerId, Instant>);
 
-// === impl Ended ===
-
 impl RecentExits {
-    /// An event says that a container has ended.
+    /// Records that a container has exited.
     pub(super) fn note(&mut self, id: &ContainerId, now: Instant) {
         if self.0.len() >= MAX_CONTAINERS {
             self.0.retain(|_, at| now < *at + CLEANUP_WINDOW);
@@ -32,12 +30,12 @@ impl RecentExits {
         }
     }
 
-    /// An event says that a container runs.
+    /// Forgets a container that is running again.
     pub(super) fn forget(&mut self, id: &ContainerId) {
         self.0.remove(id);
     }
 
-    /// Those that a list which is asked for now may still have.
+    /// Returns the exited containers that a list requested now may still show as running.
     pub(super) fn recent(&mut self, now: Instant) -> BTreeSet<ContainerId> {
         self.0.retain(|_, at| now < *at + CLEANUP_WINDOW);
         self.0.keys().cloned().collect()

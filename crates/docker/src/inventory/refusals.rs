@@ -1,8 +1,8 @@
-//! Inspections that are refused.
+//! Schedules retries of refused inspections.
 //!
-//! A proxy that refuses one refuses all of them, mostly for as long as it runs. So one
-//! container is asked for again, another one each time and ever more seldom, and the others
-//! once that is answered.
+//! A proxy that refuses one inspection usually refuses all of them, for as long as it runs. So only
+//! one container is retried at a time, in rotation and with exponential backoff. The others follow
+//! once a retry succeeds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,37 +10,34 @@ use std::time::Instant;
 
 use crate::model::ContainerId;
 
-/// Delay before a container is asked for again, doubled each time.
+/// The delay before the first retry. It doubles with each retry.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Longest such delay.
 const MAX_RETRY_DELAY: Duration = Duration::from_mins(5);
 
-/// When to ask again.
+/// The retry schedule for refused inspections, with exponential backoff.
 #[derive(Debug, Default)]
 pub(super) struct RefusalBackoff {
-    /// When that is, and the delay before; none while nothing is refused.
+    /// The time of the next retry and the current delay, or `None` while nothing is refused.
     next: Option<(Instant, Duration)>,
-    /// The container that was asked for last.
+    /// The container that was retried last.
     last: Option<ContainerId>,
 }
 
-// === impl Refusals ===
-
 impl RefusalBackoff {
-    /// Notes that an inspection was refused.
+    /// Schedules a retry after a refused inspection, unless one is scheduled.
     pub(super) fn note(&mut self, now: Instant) {
         let first = (now + MIN_RETRY_DELAY, MIN_RETRY_DELAY);
         self.next.get_or_insert(first);
     }
 
-    /// When to ask again.
+    /// Returns the time of the next retry, if any.
     pub(super) fn due(&self) -> Option<Instant> {
         self.next.map(|(due, _)| due)
     }
 
-    /// The container to ask for now, if that is due: of those that are `refused`, in their
-    /// order, the one behind the last.
+    /// Returns the container to retry if a retry is due: the next one in `refused` after the
+    /// previous retry, wrapping around.
     pub(super) fn retry<'a>(
         &mut self,
         now: Instant,
@@ -56,8 +53,8 @@ impl RefusalBackoff {
         next
     }
 
-    /// Notes that an inspection was answered. Says whether that ends the refusals: others
-    /// may have been let pass all the while.
+    /// Records a successful inspection. Returns `true` and resets the backoff only if it was the
+    /// retried one, since other containers may have been allowed all along.
     pub(super) fn on_success(&mut self, id: &ContainerId) -> bool {
         let is_last = self.last.as_ref() == Some(id);
         if is_last {

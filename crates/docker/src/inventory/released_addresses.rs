@@ -1,8 +1,8 @@
-//! Addresses of containers that have lost their process.
+//! Tracks the addresses of containers that have exited.
 //!
-//! Names that point to one go on doing so for the linger time: whoever is restarted mostly
-//! gets its address back. The engine may as well have given it to another container by
-//! then, and clients must not be led there.
+//! Names keep pointing to such an address for the linger time, because a restarted container
+//! usually gets it back. But the engine may assign it to another container in the meantime, and
+//! clients must not be sent there.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,14 +11,13 @@ use std::sync::Arc;
 use crate::model::ContainerId;
 use crate::network::ContainerNetworks;
 
-/// The addresses that names still point to, by container.
+/// The addresses of exited containers that names still point to, by container.
 #[derive(Debug, Default)]
 pub(super) struct ReleasedAddresses(BTreeMap<ContainerId, Arc<[IpAddr]>>);
 
-// === impl Vacant ===
-
 impl ReleasedAddresses {
-    /// Notes the addresses that a container has left; `None` if its names point to none.
+    /// Records the addresses that a container has released. `None` means that its names point to no
+    /// released address.
     pub(super) fn note(&mut self, id: &ContainerId, left: Option<&Arc<[IpAddr]>>) {
         match left.filter(|addresses| !addresses.is_empty()) {
             Some(addresses) => drop(self.0.insert(Arc::clone(id), Arc::clone(addresses))),
@@ -26,12 +25,12 @@ impl ReleasedAddresses {
         }
     }
 
-    /// Whether there are none.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The containers whose addresses another one has now, which is in these networks.
+    /// Returns the containers whose released addresses are now used by the container `id` in
+    /// `networks`.
     pub(super) fn taken_by(
         &self,
         id: &ContainerId,

@@ -1,8 +1,9 @@
-//! The services of a swarm, and what the table is told about them.
+//! Tracks Swarm services and derives their changes to the record table.
 //!
-//! Unlike those of a container, the labels of a service change, and no event has them: each
-//! list is compared with what is served. The rows of a service without a running task are on
-//! standby, and go with the first list after the linger time: a task may run again by then.
+//! Unlike container labels, service labels can change and are not included in events, so each list
+//! is compared with what is served. The rows of a service without a running task are on standby.
+//! They are removed by the first list after the linger time, since a task may be running again by
+//! then.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -24,45 +25,41 @@ use crate::records::ContainerRecords;
 use crate::screening;
 use crate::swarm::SwarmService;
 
-/// The services of a swarm.
+/// The inventory's state for all Swarm services.
 #[derive(Debug)]
 pub(super) struct ServiceInventory {
-    /// What is wanted of services.
     config: DockerConfig,
-    /// Those whose rows are in the table.
+    /// The services whose rows are in the table.
     served: BTreeMap<ContainerId, ServedService>,
-    /// Those that were bound to nodes when they last had tasks: only tasks tell the network.
+    /// The services that were bound to nodes when they last had tasks. Only tasks reveal the
+    /// network.
     bound: BTreeSet<ContainerId>,
-    /// What was wrong in the last list.
+    /// The faults found in the last list.
     faults: Vec<InventoryProblem>,
     /// The running services of the last list whose labels have faults.
     offenders: Vec<MislabeledWorkload>,
-    /// How many that run have labels that cannot be used.
+    /// The number of running services with invalid labels.
     mislabeled_count: usize,
 }
 
-/// What the table has of a service.
+/// The state of a Swarm service's rows in the record table.
 #[derive(Debug, PartialEq)]
 struct ServedService {
-    /// Its name, which Swarm never changes.
+    /// The service name, which Swarm never changes.
     name: Arc<str>,
-    /// What it asks for.
+    /// The records that the service requests.
     records: ContainerRecords,
-    /// The addresses of its tasks or their nodes; none for those of this host.
+    /// The addresses of the tasks or their nodes. Empty means the addresses of this host.
     addresses: Vec<IpAddr>,
-    /// Whether no task runs.
+    /// Whether the rows are on standby because no task is running.
     is_standby: bool,
-    /// When to withdraw the rows.
+    /// The time to withdraw the rows.
     until: Option<Instant>,
 }
 
-/// How many services are followed.
 const MAX_SERVICES: usize = 16_384;
 
-// === impl Services ===
-
 impl ServiceInventory {
-    /// None yet.
     pub(super) fn new(config: &DockerConfig) -> Self {
         Self {
             config: config.for_services(),
@@ -74,7 +71,7 @@ impl ServiceInventory {
         }
     }
 
-    /// Takes a list of all services.
+    /// Applies a list of all services and returns the resulting actions.
     pub(super) fn handle_list(
         &mut self,
         list: &[SwarmService],
@@ -126,7 +123,7 @@ impl ServiceInventory {
         actions
     }
 
-    /// Withdraws the rows that have lingered.
+    /// Withdraws the rows whose linger time is over.
     fn expire(&mut self, now: Instant, actions: &mut InventoryActions) {
         self.served.retain(|id, served| {
             if served.until.is_none_or(|until| until > now) {
@@ -143,29 +140,29 @@ impl ServiceInventory {
         });
     }
 
-    /// Tells all rows again, with the addresses that this host has now.
+    /// Emits all rows again with the current host addresses.
     pub(super) fn emit_all(&self, host_ips: &[IpAddr], actions: &mut InventoryActions) {
         for (id, served) in &self.served {
             served.emit(id, &self.config, host_ips, actions);
         }
     }
 
-    /// When rows have lingered, so that a list is due.
+    /// Returns the earliest end of a linger time, at which a new list is needed.
     pub(super) fn due(&self) -> Option<Instant> {
         self.served.values().filter_map(|it| it.until).min()
     }
 
-    /// Until when the rows of a service stay that has lost its tasks.
+    /// Returns the time until which a service without tasks keeps its rows.
     pub(super) fn lingers_until(&self, id: &str) -> Option<Instant> {
         self.served.get(id)?.until
     }
 
-    /// What a service asks for, if it is served.
+    /// Returns the records that a service requests, if it is served.
     pub(super) fn records(&self, id: &str) -> Option<&ContainerRecords> {
         self.served.get(id).map(|it| &it.records)
     }
 
-    /// How many names are served, counted once a service.
+    /// Returns the number of served names, summed over services.
     pub(super) fn name_count(&self) -> usize {
         self.served
             .values()
@@ -187,12 +184,13 @@ impl ServiceInventory {
         &self.faults
     }
 
-    /// How many services that run have labels that cannot be used.
+    /// Returns the number of running services with invalid labels.
     pub(super) fn mislabeled_count(&self) -> usize {
         self.mislabeled_count
     }
 
-    /// What the table should have of a service, if anything. Notes what is wrong with its labels.
+    /// Computes a service's desired state in the table, or `None` if it is not to be served. Also
+    /// records problems with its labels.
     fn evaluate(&mut self, service: &SwarmService) -> Option<ServedService> {
         let name: Arc<str> = service.observed.name.as_str().into();
         let is_standby = service.tasks.is_empty();
@@ -224,10 +222,8 @@ impl ServiceInventory {
     }
 }
 
-// === impl Served ===
-
 impl ServedService {
-    /// Tells the table and publishers of it.
+    /// Emits the service's rows and desired records.
     fn emit(
         &self,
         id: &ContainerId,
@@ -239,7 +235,6 @@ impl ServedService {
         emitter.emit(&self.name, &self.records, self.is_standby, actions);
     }
 
-    /// What writes its changes.
     fn emitter<'a>(
         &'a self,
         id: &'a ContainerId,
@@ -259,7 +254,8 @@ impl ServedService {
     }
 }
 
-/// The addresses of the tasks in `networks`, else those of their nodes if names follow these.
+/// Returns the addresses of the service's tasks in `networks`. A task without one contributes its
+/// node's address if `follows_nodes` is set.
 fn service_addresses(
     service: &SwarmService,
     networks: Option<&[String]>,
@@ -276,7 +272,7 @@ fn service_addresses(
     addresses.into_iter().take(MAX_TARGETS).collect()
 }
 
-/// Tells people something about a service.
+/// Adds a notice about a service to `actions`.
 fn push_service_notice(notice: ServingNotice, actions: &mut InventoryActions) {
     actions
         .notices

@@ -1,4 +1,4 @@
-//! Brings the rows of a container in line with what is known of it.
+//! Reconciles a container's rows in the record table with its tracked state.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,21 +13,19 @@ use super::limits::MAX_LINGER;
 use crate::model::ContainerId;
 use crate::model::ProcessState;
 
-/// How many of the names that a container had before linger at a time.
+/// Maximum number of a container's previous names that linger at the same time.
 pub(super) const MAX_FORMER_NAMES: usize = 8;
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// Brings what is served in line with what should be, asks for what is
-    /// not known, and forgets a container that matters no more.
+    /// Reconciles a container's rows with its state, requests missing information, and forgets the
+    /// container once it is irrelevant.
     pub(super) fn reconcile(
         &mut self,
         id: &ContainerId,
         now: Instant,
         actions: &mut InventoryActions,
     ) {
-        // The id that is kept, as it goes into the table.
+        // Use the stored `Arc` of the ID, because it goes into the table.
         let Some((id, _)) = self.containers.get_key_value(id) else {
             return;
         };
@@ -64,7 +62,7 @@ impl ContainerInventory {
         }
         let matters =
             container.process == ProcessState::Running || container.lacks_kept_names(&self.config);
-        // An inspection is asked for once, whatever it says.
+        // A container that needed an inspection stays tracked, so that it is inspected only once.
         let is_over = container.has_no_rows() && !self.config.needs_details();
         if container.served.is_none() && (!matters || is_over && !container.may_reuse_address) {
             self.containers.remove(id);
@@ -80,7 +78,7 @@ impl ContainerInventory {
         }
     }
 
-    /// Serves a container, under its present name.
+    /// Serves a container under its current name.
     fn serve(&mut self, id: &ContainerId, actions: &mut InventoryActions) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
@@ -109,7 +107,7 @@ impl ContainerInventory {
                 replaces = std::mem::take(&mut served.is_outdated);
                 if served.name != name {
                     let old = std::mem::replace(&mut served.name, name);
-                    // What it was called before lingers under that name.
+                    // Derived names of the previous container name linger under that name.
                     served.former.retain(|former| former.name != served.name);
                     let lingers = served.former.iter().any(|former| former.name == old);
                     emitter.withdraw(&old, !lingers, actions);
@@ -145,9 +143,8 @@ impl ContainerInventory {
         actions.desired.append(&mut emitted.desired);
     }
 
-    /// Puts rows with the own address of a container on standby as soon as its process has
-    /// ended: its engine may give the address to another container, and whoever was made in
-    /// its place has its names alone.
+    /// Puts rows that point to a container's own address on standby as soon as it exits. The engine
+    /// may reassign the address, and a replacement container must take over the names.
     fn put_on_standby(&mut self, id: &ContainerId, actions: &mut InventoryActions) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
@@ -165,7 +162,7 @@ impl ContainerInventory {
         }
     }
 
-    /// Withdraws what a container was called before, once that has lingered.
+    /// Withdraws the derived names of a container's previous names once their linger time is over.
     fn expire_former_names(
         &mut self,
         id: &ContainerId,
@@ -191,8 +188,7 @@ impl ContainerInventory {
         });
     }
 
-    /// Whether the rows of a container that has lost its process stay as they are for
-    /// now.
+    /// Starts a container's linger time if necessary, and returns whether it is still running.
     fn lingers(&mut self, id: &ContainerId, now: Instant) -> bool {
         let container = self.containers.get_mut(id);
         let Some(served) = container.and_then(|container| container.served.as_mut()) else {
@@ -207,7 +203,7 @@ impl ContainerInventory {
         lingers
     }
 
-    /// Lets a container's rows linger, and withdraws them once that is over.
+    /// Lets a container's rows linger, and withdraws them when the linger time is over.
     fn retire(&mut self, id: &ContainerId, now: Instant, actions: &mut InventoryActions) {
         if self.lingers(id, now) {
             self.put_on_standby(id, actions);

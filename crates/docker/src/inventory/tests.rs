@@ -393,11 +393,11 @@ fn list_before_engine_cleanup_does_not_revive_a_container() {
         let mut world = InventoryFixture::new(|config| config.linger = Duration::from_secs(linger));
         world.list(&["c1", "c2"]);
         world.event(event("c1", EventAction::Die));
-        // It was asked for after the event, and has the container all the same.
+        // This list was requested after the event, but still contains the container.
         world.list(&["c1", "c2"]);
         world.advance(linger * 1_000);
         assert_eq!(world.served(), ["c2 c2.example."], "{linger}");
-        // What a later list says is true, and so is what an event says.
+        // A later list is trusted again, and so are events.
         world.advance(10_000);
         world.list(&["c1", "c2"]);
         assert_eq!(world.served().len(), 2, "{linger}");
@@ -426,7 +426,7 @@ fn a_container_that_is_being_restarted_stays_on_standby() {
         world.event(started("c1", "web.example"));
         assert_eq!(world.served(), ["c1 web.example."]);
     }
-    // The engine gives it up.
+    // The engine stops restarting the container.
     let ticket = world.event(event("c1", EventAction::Die)).inspect.remove(0);
     let mut exited = observed("c1", "web.example");
     exited.process = ProcessState::Stopped;
@@ -445,7 +445,7 @@ fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
     assert_eq!(world.served(), ["c1 web.example."]);
     world.advance(1);
     assert_eq!(world.served(), ["c1 web.example. (standby)"]);
-    // A list has it, and one that was not known.
+    // The list contains this container and a previously unknown one.
     let exited = ["c1", "c2"].map(|id| ObservedContainer {
         process: ProcessState::Stopped,
         ..observed(id, "web.example")
@@ -584,8 +584,8 @@ fn table_converges_to_the_list_after_any_events() {
         healthy_only in any::<bool>(),
     )| {
         let mut world = InventoryFixture::new(|config| config.healthy_only = healthy_only);
-        // Who may still be served, by the reference: those seen running, until
-        // the linger time after they were last seen so.
+        // In the reference model, a container may be served until the linger time after it was last
+        // seen running.
         for step in steps {
             world.step(step);
             world.check();
@@ -615,14 +615,14 @@ fn table_converges_to_the_list_after_any_events() {
     });
 }
 
-/// The inventory, a table and a clock.
+/// An inventory with a simulated record table and clock.
 struct InventoryFixture {
     inventory: ContainerInventory,
     table: BTreeMap<RecordSource, BTreeSet<String>>,
     now: Instant,
 }
 
-/// What may happen.
+/// One random input in the property test.
 #[derive(Clone, Debug)]
 enum RandomInput {
     Event(u8, EventAction, bool),
@@ -745,7 +745,7 @@ impl InventoryFixture {
         }
     }
 
-    /// What holds at any time.
+    /// Asserts the invariants of the inventory.
     fn check(&self) {
         assert_eq!(self.inventory.container_count(), self.table.len());
         let names: usize = self.table.values().map(BTreeSet::len).sum();
@@ -941,8 +941,8 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     assert_eq!((data(&requested).len(), requested.inspect.len()), (0, 1));
     let found = world.inspected(&requested.inspect[0], in_lan(Some("192.0.2.7")));
     assert_eq!(data(&found), ["A(192.0.2.7)"]);
-    // After a restart it has another one. Until that is known, whoever has its names has
-    // them alone. What was asked at its death does not count.
+    // After a restart the address differs. Until it is known, other containers with the same names
+    // take precedence. The inspection requested at the exit is ignored.
     let died = world.event(event("c1", EventAction::Die));
     assert_eq!(world.served(), ["c1 web.example. (standby)"]);
     assert!(world.event(started("c1", "web.example")).changes.is_empty());
@@ -957,7 +957,7 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     let found = world.inspected(&requested.inspect[0], in_lan(None));
     assert_eq!(data(&found), ["A(192.0.2.1)"]);
     assert!(world.inventory.faults().is_empty());
-    // A stopped container has none, which is nothing to tell of.
+    // A stopped container has no address, which is not a fault.
     let died = world.event(event("c1", EventAction::Die));
     let exited = InspectionResult::Found(ObservedContainer {
         process: ProcessState::Stopped,
@@ -976,7 +976,6 @@ fn names_follow_the_own_address_of_a_container_without_a_gap() {
     }
 }
 
-/// The owner of a container's rows.
 fn source(config: &DockerConfig, id: &ContainerId, name: &Arc<str>) -> RecordSource {
     WorkloadKind::Container.source(Arc::clone(&config.member), Arc::clone(id), Arc::clone(name))
 }

@@ -1,4 +1,4 @@
-//! What is due when time passes.
+//! The inventory's timers: linger times, retries and clash detection.
 
 use std::time::Instant;
 
@@ -6,22 +6,20 @@ use super::ContainerInventory;
 use super::actions::InventoryActions;
 use super::emitter::default_addresses;
 
-// === impl Inventory ===
-
 impl ContainerInventory {
-    /// When [`Inventory::handle_timeout`] is due.
+    /// Returns the time at which [`ContainerInventory::handle_timeout`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         let alarm = self.deadlines.first().map(|(at, _)| *at);
         let others = [self.clashes.due(), self.refusals.due()];
         alarm.into_iter().chain(others.into_iter().flatten()).min()
     }
 
-    /// When a list of services is due, because rows have lingered.
+    /// Returns the time at which a service's linger time ends and a new service list is needed.
     pub(crate) fn services_due(&self) -> Option<Instant> {
         self.services.due()
     }
 
-    /// Does what is due.
+    /// Handles all expired timers and returns the resulting actions.
     pub(crate) fn handle_timeout(&mut self, now: Instant) -> InventoryActions {
         let mut actions = InventoryActions::default();
         while let Some((at, _)) = self.deadlines.first() {

@@ -1,7 +1,7 @@
-//! Networks that names are to point into, and that no container is in.
+//! Detects configured target networks that no container is connected to.
 //!
-//! A container may well be in none of them: then its names point to this host. A network
-//! that nobody is in, though, may be a misspelt one, and somebody should know.
+//! It is normal for a single container to be in none of them; its names then point to this host. A
+//! network without any container, though, may be a typo and deserves a warning.
 
 use std::sync::Arc;
 
@@ -10,21 +10,19 @@ use crate::escape::escape_list_for_log;
 use crate::model::ContainerId;
 use crate::network::ContainerNetworks;
 
-/// The networks that no container has been in.
+/// The configured target networks in which no container has been seen.
 #[derive(Debug, Default)]
 pub(super) struct UnusedNetworks {
-    /// Their names, as configured.
+    /// The network names as configured.
     networks: Vec<String>,
-    /// A container that is in other networks alone, and those, fit for a log.
+    /// The ID, name and networks (escaped for logging) of a container that is only in other
+    /// networks.
     example: Option<(ContainerId, Arc<str>, String)>,
-    /// The outcome of the last review.
+    /// The result of the last call of `review`.
     fault: Option<InventoryProblem>,
 }
 
-// === impl Unseen ===
-
 impl UnusedNetworks {
-    /// No container has been seen yet.
     pub(super) fn new(wanted: Option<&[String]>) -> Self {
         Self {
             networks: wanted.unwrap_or_default().to_vec(),
@@ -33,8 +31,8 @@ impl UnusedNetworks {
         }
     }
 
-    /// Notes the networks of a container whose names are to point into one of those
-    /// `wanted`.
+    /// Records the networks of a container whose names should point into one of the `wanted`
+    /// networks.
     pub(super) fn note(
         &mut self,
         id: &ContainerId,

@@ -1,7 +1,7 @@
-//! Labels that caddy-docker-proxy makes a Caddyfile of.
+//! Reads host names from the labels of caddy-docker-proxy.
 //!
-//! `caddy` and `caddy_N` hold the addresses of sites. What follows a dot is a directive;
-//! of those, only matchers of hosts name something.
+//! `caddy` and `caddy_N` contain site addresses. A suffix after a dot is a Caddyfile directive, of
+//! which only host matchers provide names.
 
 use std::borrow::Cow;
 
@@ -11,35 +11,34 @@ use super::problems::MAX_LABEL_TEXT;
 use crate::model::Labels;
 use crate::model::NamingInputs;
 
-/// The hosts in one label.
+/// The hosts found in one Caddy label.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct CaddyLabelHosts<'a> {
-    /// The label.
     pub(super) key: &'a str,
     /// The hosts, without scheme, port and path.
     pub(super) hosts: Vec<String>,
-    /// Words with variables, which only Caddy knows.
+    /// Words with placeholders that only Caddy can resolve.
     pub(super) unknown: Vec<String>,
 }
 
-/// What a label is.
+/// The role of a Caddy label that can contain hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CaddyLabelKind {
     /// The addresses of a site.
     Site,
     /// The hosts of a matcher.
     Hosts,
-    /// A matcher, which may be one of hosts.
+    /// A named matcher, which may be a host matcher.
     Matcher,
 }
 
-/// Whether a container has a site.
+/// Returns whether the labels define a Caddy site.
 pub(super) fn has_site(labels: &Labels, prefix: &str) -> bool {
     let mut keys = labels.keys();
     keys.any(|key| kind(key, prefix) == Some(CaddyLabelKind::Site))
 }
 
-/// The hosts of all sites whose labels begin with `prefix`, in the order of the labels.
+/// Returns the hosts of all sites whose labels begin with `prefix`, sorted by label key.
 pub(super) fn hosts<'a>(facts: NamingInputs<'a>, prefix: &str) -> Vec<CaddyLabelHosts<'a>> {
     let of_caddy = facts
         .labels
@@ -60,7 +59,7 @@ pub(super) fn hosts<'a>(facts: NamingInputs<'a>, prefix: &str) -> Vec<CaddyLabel
     read.collect()
 }
 
-/// What the label with that key is.
+/// Classifies a label key. Returns `None` if the label cannot contain hosts.
 fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
     let rest = key.strip_prefix(prefix)?;
     let (number, directive) = match rest.split_once('.') {
@@ -74,7 +73,7 @@ fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
     let Some(directive) = directive else {
         return Some(CaddyLabelKind::Site);
     };
-    // A number before a directive says where it stands.
+    // A number before a directive only sets its order.
     let plain = |text: &str| match text.split_once('_') {
         Some((number, rest)) if is_number(number) => rest.to_owned(),
         _ => text.to_owned(),
@@ -88,7 +87,7 @@ fn kind(key: &str, prefix: &str) -> Option<CaddyLabelKind> {
     }
 }
 
-/// Reads the hosts in a text.
+/// Extracts the hosts from a label's value.
 fn read<'a>(key: &'a str, text: &str) -> CaddyLabelHosts<'a> {
     let (mut hosts, mut unknown) = (Vec::new(), Vec::new());
     for word in words(text) {
@@ -106,9 +105,10 @@ fn read<'a>(key: &'a str, text: &str) -> CaddyLabelHosts<'a> {
     }
 }
 
-/// The host in the address of a site, if it has one with a name.
+/// Returns the host name in a site address, or `None` for IP addresses, `localhost` and catch-all
+/// addresses.
 fn host(address: &str) -> Option<&str> {
-    // The name of a snippet is no address.
+    // A name in parentheses is a snippet, not an address.
     if address.starts_with('(') {
         return None;
     }
@@ -248,7 +248,7 @@ mod tests {
         assert_eq!((hosts.len(), unknown), (4, 2));
     }
 
-    /// The hosts, and how many words are not known.
+    /// Returns the hosts and the number of unresolved words.
     fn found(labels: &[(&str, &str)]) -> (Vec<String>, usize) {
         let labels = labels.iter();
         let labels: Labels = labels

@@ -1,4 +1,4 @@
-//! The label that asks for a health check.
+//! Parses the health check label, `portolan.check`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,19 +10,17 @@ use portolan_text::unquoted;
 /// Label with a health check, such as `http:8080/healthz interval=5s`.
 pub(super) const CHECK_LABEL: &str = "portolan.check";
 
-/// The check that a container asks for.
+/// The health check that a container requests in its label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LabelCheck {
-    /// What is asked.
     pub(crate) check: Arc<HealthCheck>,
-    /// How often.
     pub(crate) timing: CheckTiming,
 }
 
-/// Longest label, in octets.
+/// Maximum length of the label in octets.
 const MAX_LABEL_LEN: usize = 2_048;
 
-/// Reads the label of a container whose first name is `name`.
+/// Parses the check label of a container whose first name is `name`.
 pub(super) fn read(text: &str, name: &Name) -> Result<LabelCheck, &'static str> {
     if text.len() > MAX_LABEL_LEN {
         return Err("the label is longer than 2 KiB");

@@ -28,7 +28,7 @@ pub fn check(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<String> = text.lines().map(|line| line.replace('\t', "\n")).collect();
     let request = read_lines(&lines);
-    // Each map of labels has another order of iteration.
+    // Each label map iterates in a different order, which must not affect the result.
     assert_eq!(read_lines(&lines), request);
 
     assert!(request.explicit_count <= request.names.len() && request.names.len() <= MAX_NAMES);

@@ -1,29 +1,29 @@
-//! Targets that are nearly one of our words.
+//! Detects targets that are probably typos of a keyword.
 //!
-//! Any word may be the name that an alias leads to, so it is obeyed. Whoever wrote
-//! `containers` hardly meant a name, though, and should know.
+//! Any word can be an alias target, so it is used as written. But `containers` was probably not
+//! meant as a name, which deserves a warning.
 
 use portolan_text::words;
 
-/// The words for a target that is no name.
+/// The keywords that the target label accepts instead of a name.
 const KEYWORDS: [&str; 2] = ["container", "host"];
 
-/// How many letters of a word may be wrong, in parts of its length.
+/// One typo is tolerated for every this many letters of a keyword.
 const LETTERS_PER_TYPO: usize = 4;
 
-/// Longest word that is compared, in octets.
+/// The length in octets of the longest word that is compared.
 const MAX_WORD_LEN: usize = 16;
 
-/// A target that is nearly one of our words.
+/// A target that is probably a typo of a keyword.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MisspelledTarget {
-    /// As it was written.
+    /// The target as written.
     pub(crate) word: String,
-    /// Our word.
+    /// The keyword that was probably meant.
     pub(crate) meant: &'static str,
 }
 
-/// Looks at the label of a target that was taken for a name.
+/// Checks whether a target label that was parsed as an alias is a misspelled keyword.
 pub(super) fn find(text: &str) -> Option<MisspelledTarget> {
     let word = words(text).next()?;
     Some(MisspelledTarget {
@@ -32,7 +32,8 @@ pub(super) fn find(text: &str) -> Option<MisspelledTarget> {
     })
 }
 
-/// The word of ours that is nearly this one. With a digit or a dot it is a name.
+/// Returns the keyword that `word` is probably a typo of. A word with a digit or a dot counts as a
+/// host name.
 pub(super) fn closest_keyword(word: &str) -> Option<&'static str> {
     if word.len() > MAX_WORD_LEN || !word.bytes().all(|octet| octet.is_ascii_alphabetic()) {
         return None;

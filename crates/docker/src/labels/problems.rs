@@ -1,35 +1,33 @@
-//! What is ignored in labels, and why.
+//! Collects the label values that were ignored, with the reasons.
 
 use std::fmt;
 
 use crate::escape::escape_for_log;
 
-/// What was ignored in the labels of a container.
+/// The invalid values that were ignored in a container's labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct IgnoredValues {
-    /// How many texts.
+    /// The total number of ignored values.
     pub(crate) count: u64,
-    /// The first ones, fit for a log.
+    /// Descriptions of the first few values, escaped for logging.
     pub(crate) descriptions: Vec<String>,
 }
 
-/// How much of a label is read, in octets.
+/// Maximum number of octets that are read from a label.
 pub(super) const MAX_LABEL_TEXT: usize = 64 * 1024;
 
-/// How many problems are described; the others are only counted.
+/// Maximum number of problems that are described. Further ones are only counted.
 pub(super) const MAX_PROBLEMS: usize = 3;
 
-// === impl Problems ===
-
 impl IgnoredValues {
-    /// Whether all that are described are about variables, and none about a label.
+    /// Returns whether all descriptions are about environment variables rather than labels.
     pub(crate) fn are_all_variables(&self) -> bool {
         self.descriptions
             .iter()
             .all(|it| it.starts_with("VIRTUAL_HOST"))
     }
 
-    /// Adds a text that is ignored, and why.
+    /// Records an ignored value and the reason.
     pub(super) fn add(&mut self, key: &str, text: &str, reason: impl fmt::Display) {
         self.count += 1;
         if self.descriptions.len() < MAX_PROBLEMS {
@@ -41,7 +39,7 @@ impl IgnoredValues {
         }
     }
 
-    /// Adds `count` texts that are ignored for one reason.
+    /// Records `count` values that are ignored for the same reason.
     pub(super) fn add_many(&mut self, key: &str, count: usize, reason: impl fmt::Display) {
         self.count += u64::try_from(count).unwrap_or(u64::MAX);
         if self.descriptions.len() < MAX_PROBLEMS {
@@ -51,7 +49,8 @@ impl IgnoredValues {
     }
 }
 
-/// The part of a label that is read: its beginning, up to a separator.
+/// Truncates an overlong label at the last separator within `MAX_LABEL_TEXT`, and records that as a
+/// problem.
 pub(super) fn bounded<'a>(key: &str, text: &'a str, problems: &mut IgnoredValues) -> &'a str {
     if text.len() <= MAX_LABEL_TEXT {
         return text;
@@ -68,8 +67,8 @@ pub(super) fn bounded<'a>(key: &str, text: &'a str, problems: &mut IgnoredValues
     head.get(..end).unwrap_or_default()
 }
 
-/// Whether a character stands between words. Other control characters do not:
-/// they spoil the word they are in.
+/// Returns whether `c` separates words. Control characters other than whitespace do not; they make
+/// their word invalid.
 fn is_separator(c: char) -> bool {
     c == ',' || c.is_whitespace()
 }

@@ -1,4 +1,5 @@
-//! Labels that say what other DNS servers are told: those of external-dns, and our own.
+//! Parses the labels that request publishing to external DNS servers: those of external-dns, and
+//! `portolan.publish`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,48 +21,47 @@ pub(super) const PUBLISH_LABEL: &str = "portolan.publish";
 /// Label that says whether Cloudflare proxies the names of a container.
 const PROXIED_LABEL: &str = "external-dns.io/cloudflare-proxied";
 
-/// What stands before the labels of external-dns.
+/// The prefix of the external-dns labels.
 const PREFIX: &str = "external-dns.io/";
 
-/// What other servers are told of a container.
+/// The records that a container requests to publish to external DNS servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PublishRequest {
-    /// What labels of external-dns say.
+    /// The names from external-dns labels.
     pub(crate) records: Vec<ExternalDnsName>,
-    /// Whether they are told its other names as well.
+    /// Whether the container's other names are published as well.
     pub(crate) includes_other_names: bool,
-    /// Whether Cloudflare is to proxy them, if a label says so.
+    /// Whether Cloudflare should proxy the names, if a label sets that.
     pub(crate) proxied: Option<bool>,
-    /// The publishers that this is for; none for all.
+    /// The publishers to use. Empty means all of them.
     pub(crate) publishers: Vec<Arc<str>>,
 }
 
-/// A name that other servers are told.
+/// A name from an external-dns label, with its record options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ExternalDnsName {
-    /// The name.
     pub(crate) name: Name,
-    /// Where it points, if not to where the container's names do.
+    /// The target, or `None` for the target of the container's other names.
     pub(crate) target: Option<LabelTarget>,
-    /// TTL in seconds, if it has one.
+    /// The TTL in seconds, if a label sets one.
     pub(crate) ttl: Option<u32>,
-    /// The one type that it has, if that is asked for.
+    /// The only record type to publish, if a label sets one.
     pub(crate) rtype: Option<Rtype>,
 }
 
-/// Whether a container asks for something to be published.
+/// Returns whether the container has any label about publishing.
 pub(super) fn has_publish_labels(labels: &Labels) -> bool {
     labels.contains_key(PUBLISH_LABEL) || labels.keys().any(|key| parse_hostname_key(key).is_some())
 }
 
-/// Whether a container asks that nothing of it is published.
+/// Returns whether `portolan.publish=false` forbids publishing.
 pub(super) fn is_disabled(labels: &Labels) -> bool {
     labels
         .get(PUBLISH_LABEL)
         .is_some_and(|text| unquoted(text).eq_ignore_ascii_case("false"))
 }
 
-/// Reads what is published of a container; nothing if it does not ask for that.
+/// Parses the publish labels. Returns `None` if the container requests no publishing.
 pub(super) fn read(
     labels: &Labels,
     max_names: usize,
@@ -93,7 +93,7 @@ pub(super) fn read(
     let indexed = labels
         .iter()
         .filter_map(|(key, text)| Some((parse_hostname_key(key)?, (key, text))));
-    // Those without a number come first.
+    // The label without a number sorts first.
     let indexed: BTreeMap<(Option<u64>, &str), (&String, &String)> = indexed.collect();
     let mut excess = 0;
     for ((_, suffix), (key, text)) in indexed {
@@ -117,7 +117,7 @@ pub(super) fn read(
                     );
                     continue;
                 }
-                // What it would point to instead was hardly meant.
+                // Skip the name: the default target is unlikely to be what was meant.
                 Some(LabelTarget::Host | LabelTarget::Own(_)) | None => continue,
             },
         };
@@ -158,7 +158,8 @@ pub(super) fn read(
     (!is_empty).then_some(published)
 }
 
-/// The number of a label with a name, if it has one, and what stands behind such labels.
+/// Parses the key of an external-dns `hostname` label into its optional number and the suffix that
+/// its related labels share.
 fn parse_hostname_key(key: &str) -> Option<(Option<u64>, &str)> {
     let suffix = key.strip_prefix(PREFIX)?.strip_prefix("hostname")?;
     if suffix.is_empty() {
@@ -170,7 +171,8 @@ fn parse_hostname_key(key: &str) -> Option<(Option<u64>, &str)> {
     Some((Some(number), suffix))
 }
 
-/// Reads a type: `Some(None)` where none is asked for, nothing if it is not published.
+/// Parses a record type label. Returns `Some(None)` if no type is set, and `None` if the type is
+/// not supported.
 fn read_type(
     label: Option<(&String, &String)>,
     problems: &mut IgnoredValues,
@@ -186,7 +188,7 @@ fn read_type(
     known.map(Some)
 }
 
-/// Whether a target has something of a type.
+/// Returns whether `target` can produce a record of type `rtype`.
 fn matches_type(rtype: Option<Rtype>, target: Option<&LabelTarget>) -> bool {
     match (rtype, target) {
         (None, _) | (_, None) => true,
@@ -202,7 +204,7 @@ fn matches_type(rtype: Option<Rtype>, target: Option<&LabelTarget>) -> bool {
     }
 }
 
-/// The seconds that a text says: a number, or a time such as `1h30m`. At most a day.
+/// Parses a TTL given in seconds or as a duration such as `1h30m`. The result is capped at one day.
 fn parse_ttl_seconds(text: &str) -> Option<u32> {
     if let Ok(seconds) = text.parse::<u32>() {
         return Some(seconds.min(super::ttl::MAX_TTL));
@@ -229,7 +231,7 @@ fn parse_ttl_seconds(text: &str) -> Option<u32> {
 mod tests {
     use super::*;
 
-    /// What is published of a container with these labels, one a line, and what is wrong.
+    /// Parses labels given one per line, with `e/` short for `external-dns.io/`.
     fn published(lines: &str) -> (Option<PublishRequest>, IgnoredValues) {
         let lines = lines.lines().map(str::trim).filter(|line| !line.is_empty());
         let label = |line: &str| {
@@ -242,7 +244,6 @@ mod tests {
         (read, problems)
     }
 
-    /// The records as text.
     fn format_records(published: &PublishRequest) -> Vec<String> {
         let records = published.records.iter().map(|record| {
             let target = match &record.target {

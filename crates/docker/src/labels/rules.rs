@@ -1,16 +1,16 @@
-//! Labels that make routers of Traefik.
+//! Finds the Traefik router rules in container labels.
 
 use portolan_text::unquoted;
 
 use crate::model::Labels;
 
-/// Whether there is a rule that counts.
+/// Returns whether the labels contain a router rule and Traefik is not disabled.
 pub(super) fn has_rules(labels: &Labels) -> bool {
     !is_off(labels) && labels.keys().any(|key| is_rule(key))
 }
 
-/// The rules of all routers, in the order of their labels; none if Traefik is
-/// told to leave the container alone.
+/// Returns the rules of all routers sorted by label key, or none if Traefik is disabled for the
+/// container.
 pub(crate) fn rules(labels: &Labels) -> Vec<(&str, &str)> {
     if is_off(labels) {
         return Vec::new();
@@ -24,8 +24,7 @@ pub(crate) fn rules(labels: &Labels) -> Vec<(&str, &str)> {
     rules
 }
 
-/// Whether a label holds the rule of a router: `traefik.http.routers.R.rule`,
-/// in any case.
+/// Returns whether `key` is a router rule such as `traefik.http.routers.R.rule`, ignoring case.
 fn is_rule(key: &str) -> bool {
     let parts: Vec<&str> = key.splitn(6, '.').collect();
     let [traefik, section, routers, router, rule] = parts.as_slice() else {
@@ -40,7 +39,7 @@ fn is_rule(key: &str) -> bool {
         && rule.eq_ignore_ascii_case("rule")
 }
 
-/// Whether a label keeps Traefik from the container.
+/// Returns whether a label disables Traefik for the container.
 fn is_off(labels: &Labels) -> bool {
     labels.iter().any(|(key, value)| {
         key.eq_ignore_ascii_case(ENABLE_LABEL) && FALSE_VALUES.contains(&unquoted(value))
@@ -53,7 +52,7 @@ const ENABLE_LABEL: &str = "traefik.enable";
 /// The texts that Go reads as false.
 const FALSE_VALUES: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
 
-/// Where routers are that know names.
+/// The protocol sections whose routers can match host names.
 const SECTIONS: [&str; 2] = ["http", "tcp"];
 
 #[cfg(test)]

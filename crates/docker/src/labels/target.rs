@@ -1,4 +1,4 @@
-//! The label that says where names point.
+//! Parses the target label, `portolan.target`.
 
 use std::net::IpAddr;
 
@@ -10,19 +10,19 @@ use super::problems::IgnoredValues;
 use super::problems::bounded;
 use crate::network::ContainerNetworks;
 
-/// Where names point.
+/// The destination of a container's names, as set by its target label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LabelTarget {
     /// Addresses of either family.
     Addresses(Vec<IpAddr>),
-    /// The public address, perhaps beside others.
+    /// The public address, possibly together with fixed addresses.
     Public(Vec<portolan_target::AddressTarget>),
-    /// Another name.
+    /// Another name, served as a CNAME.
     Alias(Name),
     /// This host.
     Host,
-    /// The container itself, in the first of these networks that it is in; none for
-    /// the one that is its way out.
+    /// The container's own address in the first of these networks that it is in. An empty list
+    /// selects the network of its default route.
     Own(Vec<String>),
 }
 
@@ -30,10 +30,10 @@ pub(crate) enum LabelTarget {
 /// `container` or `container:NETWORK`.
 pub const TARGET_LABEL: &str = "portolan.target";
 
-/// How many addresses a container may point to.
+/// Maximum number of addresses in a target.
 pub(crate) const MAX_TARGETS: usize = 64;
 
-/// Reads where names point. Nothing usable means the common target.
+/// Parses a target label. Returns `None`, meaning the default target, if it is empty or invalid.
 pub(super) fn read_target(
     key: &str,
     text: &str,
@@ -98,8 +98,7 @@ pub(super) fn read_target(
     None
 }
 
-/// Reads the canonical name of an alias: no wildcard, and nothing that was
-/// meant to be an address.
+/// Parses an alias target. Rejects wildcards and words that look like a malformed address.
 fn read_alias(word: &str) -> Result<Name, String> {
     let name = Name::from_host(word).map_err(|error| error.to_string())?;
     if name.is_wildcard() {
@@ -112,7 +111,7 @@ fn read_alias(word: &str) -> Result<Name, String> {
     Ok(name)
 }
 
-/// A container is not in the network that its label asks for.
+/// Describes the problem that a container is not in the network that its label names.
 pub(crate) fn missing_network_problem(
     network: &str,
     networks: &ContainerNetworks,

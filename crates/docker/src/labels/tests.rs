@@ -415,7 +415,7 @@ fn sites_of_caddy_name_a_container() {
     assert_eq!((request.explicit_count, request.problems.count), (1, 2));
 }
 
-/// Patterns that put the name of the container into these zones.
+/// Returns patterns that put the container's name into each of `zones`.
 fn derived(zones: &[&str]) -> DerivedNames {
     use portolan_text::NamePattern;
     use portolan_text::PatternSegment;
@@ -450,7 +450,7 @@ fn options(keys: &[String]) -> LabelOptions<'_> {
     }
 }
 
-/// Reads labels alone.
+/// Parses labels without any inspection details.
 fn read(labels: &Labels, options: LabelOptions<'_>) -> LabelRequest {
     let facts = NamingInputs {
         labels,

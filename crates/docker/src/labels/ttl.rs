@@ -1,4 +1,4 @@
-//! The label that says how long records may be cached.
+//! Parses the TTL label, `portolan.ttl`.
 
 use portolan_text::unquoted;
 
@@ -7,10 +7,10 @@ use super::problems::IgnoredValues;
 /// Label with the TTL of a container's records, in seconds.
 pub const TTL_LABEL: &str = "portolan.ttl";
 
-/// Longest TTL that a container may ask for: a day.
+/// The largest TTL that a container may request, in seconds: one day.
 pub const MAX_TTL: u32 = 86_400;
 
-/// Reads a TTL. Nothing usable means the common one.
+/// Parses a TTL label. Returns `None`, meaning the configured TTL, if it is invalid.
 pub(super) fn read_ttl(text: &str, problems: &mut IgnoredValues) -> Option<u32> {
     match unquoted(text).parse() {
         Ok(ttl) if ttl <= MAX_TTL => Some(ttl),

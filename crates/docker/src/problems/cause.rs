@@ -1,6 +1,6 @@
 //! The reasons why an engine cannot be used, and their remedies.
 
-/// Why an engine cannot be used.
+/// The diagnosed reason why an engine cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutageCause {
     NoSocket,
@@ -30,8 +30,6 @@ pub(crate) enum OutageCause {
     CertificateIssuer,
     ClientRejected,
 }
-
-// === impl Cause ===
 
 impl OutageCause {
     /// Returns whether an engine that restarts passes through this state.

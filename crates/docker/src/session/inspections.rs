@@ -12,26 +12,22 @@ use crate::inventory::InspectionRequest;
 use crate::model::ContainerId;
 use crate::model::InspectionResult;
 
-/// The inspections of a connection, a few at a time.
+/// A queue that runs one connection's inspections with limited concurrency.
 pub(super) struct InspectionQueue {
-    /// Asks them.
     client: EngineClient,
-    /// Those under way.
+    /// The requests in flight.
     pending: FuturesUnordered<BoxFuture<'static, CompletedInspection>>,
-    /// Those that wait for their turn, one a container at most.
+    /// The queued requests, at most one per container.
     waiting: BTreeMap<ContainerId, InspectionRequest>,
 }
 
-/// An inspection that is done.
+/// A finished inspection: its request, result and error.
 pub(super) type CompletedInspection = (InspectionRequest, InspectionResult, Option<EngineError>);
 
-/// How many inspections are under way at once.
+/// Maximum number of concurrent inspections.
 const MAX_INSPECTIONS: usize = 8;
 
-// === impl Inspections ===
-
 impl InspectionQueue {
-    /// No inspection yet.
     pub(super) fn new(client: EngineClient) -> Self {
         Self {
             client,
@@ -40,7 +36,7 @@ impl InspectionQueue {
         }
     }
 
-    /// Asks for more.
+    /// Queues inspections and starts as many as the limit allows.
     pub(super) fn add(&mut self, tickets: Vec<InspectionRequest>) {
         for ticket in tickets {
             self.waiting.insert(ContainerId::clone(&ticket.id), ticket);
@@ -57,12 +53,12 @@ impl InspectionQueue {
         }
     }
 
-    /// Whether none is under way.
+    /// Returns whether no inspection is in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// The next one that is done. Cancel safe.
+    /// Waits for the next inspection to finish. Cancel safe.
     pub(super) async fn next(&mut self) -> CompletedInspection {
         match self.pending.next().await {
             Some(done) => {

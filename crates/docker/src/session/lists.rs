@@ -1,4 +1,4 @@
-//! When the containers of an engine are listed.
+//! Schedules requests for an engine's container list.
 
 use std::time::Duration;
 use std::time::Instant;
@@ -10,27 +10,24 @@ use crate::clock::now;
 use crate::error::EngineError;
 use crate::list::ContainerList;
 
-/// The lists of a connection, one at a time.
+/// The scheduler of one connection's container lists, which fetches one at a time.
 pub(super) struct ListScheduler {
-    /// Whether they have containers that have stopped.
+    /// Whether lists include stopped containers.
     with_stopped: bool,
-    /// The one under way.
+    /// The request in flight.
     pending: Option<BoxFuture<'static, Result<ContainerList, EngineError>>>,
-    /// When to ask for the next one.
+    /// The time of the next request.
     pub(super) due: Instant,
-    /// Whether the one under way is known not to be enough.
+    /// Whether another list is needed right after the one in flight.
     pub(super) needs_another: bool,
-    /// Failures in a row.
+    /// The number of consecutive failures.
     pub(super) failures: u32,
 }
 
-/// Delay before a list that an event calls for.
+/// The delay before a list that an event has triggered.
 pub(super) const RELIST_DELAY: Duration = Duration::from_millis(100);
 
-// === impl Lists ===
-
 impl ListScheduler {
-    /// No list yet.
     pub(super) fn new(with_stopped: bool) -> Self {
         Self {
             with_stopped,
@@ -41,24 +38,24 @@ impl ListScheduler {
         }
     }
 
-    /// Asks for a list.
+    /// Starts a list request.
     pub(super) fn begin(&mut self, client: &EngineClient) {
         let (client, with_stopped) = (client.clone(), self.with_stopped);
         self.pending = Some(Box::pin(async move { client.list(with_stopped).await }));
     }
 
-    /// When to ask for one, unless one is under way.
+    /// Returns the time of the next request, or `None` while one is in flight.
     pub(super) fn due(&self) -> Option<Instant> {
         self.pending.is_none().then_some(self.due)
     }
 
-    /// An event calls for a list.
+    /// Schedules a list shortly, because an event requires one.
     pub(super) fn schedule_soon(&mut self, now: Instant) {
         self.needs_another = self.pending.is_some();
         self.due = self.due.min(now + RELIST_DELAY);
     }
 
-    /// The list under way. Cancel safe.
+    /// Waits for the list in flight, or forever if there is none. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<ContainerList, EngineError> {
         match &mut self.pending {
             Some(pending) => {

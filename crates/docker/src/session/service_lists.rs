@@ -1,7 +1,7 @@
-//! When the services of a swarm are listed.
+//! Schedules requests for the list of Swarm services.
 //!
-//! Tasks on other nodes have no events, and start some time after the event of their service.
-//! So lists follow one another quickly after a change, and ever more slowly without one.
+//! Tasks on other nodes produce no events, and start some time after their service's event. So
+//! lists are fetched often after a change, and less and less often without one.
 
 use std::time::Duration;
 use std::time::Instant;
@@ -17,44 +17,42 @@ use crate::model::EventAction;
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
 
-/// The lists of services of a connection, one at a time.
+/// The scheduler of one connection's service lists, which fetches one at a time.
 pub(super) struct ServiceListScheduler {
-    /// The one under way.
+    /// The request in flight.
     pending: Option<BoxFuture<'static, Result<Vec<SwarmService>, EngineError>>>,
-    /// When to ask for the next one.
+    /// The time of the next request.
     due: Instant,
-    /// When something has changed last.
+    /// The time of the last change.
     changed_at: Instant,
-    /// What came of the last one.
+    /// The outcome of the last request.
     outcome: Option<ServiceListOutcome>,
 }
 
-/// What came of a request for services.
+/// The outcome of a request for the list of Swarm services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ServiceListOutcome {
-    /// The engine has listed them.
+    /// The engine returned the list.
     Listed,
     /// The engine is a worker, or in no swarm.
     NotManager,
-    /// A proxy does not let the request pass.
+    /// A proxy blocks the request.
     Blocked,
-    /// The engine cannot tell now, as when the swarm has no leader.
+    /// The request failed for now, for example because the swarm has no leader.
     Failed,
 }
 
-/// Shortest delay between two lists that no event calls for.
+/// The minimum delay between two lists that no event has triggered.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Delay between two lists while nothing changes.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Delay before an engine that is no manager is asked again.
+/// The delay before polling an engine again that is not a Swarm manager.
 const WORKER_POLL_INTERVAL: Duration = Duration::from_mins(1);
 
-// === impl ServiceLists ===
-
 impl ServiceListScheduler {
-    /// The first list is due.
+    /// Creates a scheduler whose first list is due immediately.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             pending: None,
@@ -64,7 +62,7 @@ impl ServiceListScheduler {
         }
     }
 
-    /// Takes an event, which may call for a list.
+    /// Schedules a list shortly if the event concerns a service, node or task.
     pub(super) fn handle_event(&mut self, event: &ContainerEvent, now: Instant) {
         let is_of_task = matches!(
             event.action,
@@ -78,7 +76,7 @@ impl ServiceListScheduler {
         }
     }
 
-    /// Plans the next list. Says whether the outcome differs from the last one.
+    /// Schedules the next list. Returns whether the outcome differs from the previous one.
     pub(super) fn handle_outcome(
         &mut self,
         outcome: ServiceListOutcome,
@@ -97,12 +95,12 @@ impl ServiceListScheduler {
         self.outcome.replace(outcome) != Some(outcome)
     }
 
-    /// Has the next list asked for at that time, at the latest.
+    /// Schedules the next list for `time` at the latest.
     pub(super) fn list_by(&mut self, time: Instant) {
         self.due = self.due.min(time);
     }
 
-    /// Asks for the next list when it is due. Cancel safe.
+    /// Waits until the next list is due and fetches it. Cancel safe.
     pub(super) async fn next(
         &mut self,
         client: &EngineClient,
@@ -120,10 +118,8 @@ impl ServiceListScheduler {
     }
 }
 
-// === impl Outcome ===
-
 impl ServiceListOutcome {
-    /// The outcome of a request that has this error, or none.
+    /// Classifies a request by its error, if any.
     pub(super) fn from_error(error: Option<&EngineError>) -> Self {
         match error {
             None => Self::Listed,

@@ -1,4 +1,4 @@
-//! What follows from a list of services, or from its failure.
+//! Handles the result of a request for the list of Swarm services.
 
 use super::service_lists::ServiceListOutcome;
 use super::service_lists::ServiceListScheduler;
@@ -10,11 +10,9 @@ use crate::swarm::SwarmService;
 use crate::watcher::EngineWatcher;
 use crate::watcher::SessionEnd;
 
-// === impl Watcher ===
-
 impl EngineWatcher {
-    /// Takes a list of services, and gives what is left to do. An engine that is no manager
-    /// has none; while one cannot tell, what is known stays.
+    /// Applies a list of services and returns the remaining actions. An engine that is not a
+    /// manager has no services; after any other error, the known services stay.
     pub(super) async fn on_services(
         &mut self,
         list: Result<Vec<SwarmService>, EngineError>,
@@ -41,7 +39,7 @@ impl EngineWatcher {
         if is_known && let Some(due) = self.inventory.services_due() {
             lists.list_by(due);
         }
-        // Publishers remove what a complete sync lacks.
+        // Do not complete the sync without the services: publishers would remove their records.
         if !is_known {
             self.sink.first_attempt_failed();
         } else if std::mem::take(&mut self.awaits_services) {
@@ -50,7 +48,7 @@ impl EngineWatcher {
         Ok(actions)
     }
 
-    /// Reports the outcome of a list. `is_new` says that it differs from the last one.
+    /// Reports the outcome of a list. `is_new` is set if it differs from the previous one.
     fn report(&self, error: Option<&EngineError>, is_new: bool) {
         let (plugin, endpoint) = (PLUGIN, &self.config.endpoint);
         match error {

@@ -1,47 +1,45 @@
-//! What a `hosts` directive asks for.
+//! The configuration of a `hosts` directive.
 
 use std::time::Duration;
 
 use portolan_proto::Name;
 use portolan_table::LayerId;
 
-/// One `hosts` directive.
+/// The configuration of one `hosts` directive.
 #[derive(Clone, Debug)]
 pub struct HostsConfig {
-    /// Layer that the rows go to.
+    /// The layer of the record table that receives the rows.
     pub layer: LayerId,
-    /// Files, directories and patterns, each relative to the working directory
-    /// unless absolute. May be empty: inline lines only.
+    /// The files, directories and patterns to read, absolute or relative to the working directory.
+    /// May be empty if there are only inline lines.
     pub paths: Vec<String>,
-    /// Lines in hosts format from the configuration itself.
+    /// The lines in hosts format that are written in the configuration itself.
     pub inline: Vec<InlineLine>,
-    /// Names outside these zones are left out; no zone at all keeps every name.
+    /// The zones to which names are restricted. An empty list allows every name.
     pub zones: Vec<Name>,
-    /// TTL of every row in seconds; [`DEFAULT_TTL`].
+    /// The TTL of every row, in seconds. The default is [`DEFAULT_TTL`].
     pub ttl: u32,
-    /// Whether each address answers for its reverse name; true.
+    /// Whether PTR records are generated for the addresses. The default is `true`.
     pub reverse: bool,
-    /// How often to look at the files even if no change is reported;
-    /// [`DEFAULT_RELOAD`]. `None` loads once and never again.
+    /// The polling interval, which applies even without change notifications. The default is
+    /// [`DEFAULT_RELOAD`]. With `None`, the files are loaded only once.
     pub reload: Option<Duration>,
-    /// Whether to ask the operating system for change notification; true.
-    /// Without it, `reload` alone finds changes.
+    /// Whether to use inotify. The default is `true`. Without it, changes are found only by
+    /// polling.
     pub notify: bool,
 }
 
 /// A line in hosts format within a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InlineLine {
-    /// The line.
+    /// The text of the line.
     pub text: String,
-    /// Where it stands, for messages: `Corefile:12`.
+    /// The line's position for messages, such as `Corefile:12`.
     pub position: String,
 }
 
-// === impl Config ===
-
 impl HostsConfig {
-    /// A directive without files, lines or zones, and the defaults otherwise.
+    /// Creates a configuration with default settings and no files, lines or zones.
     pub fn new(layer: LayerId) -> Self {
         Self {
             layer,
@@ -56,8 +54,8 @@ impl HostsConfig {
     }
 }
 
-/// TTL in seconds unless the directive says another.
+/// The default TTL of hosts records, in seconds.
 pub const DEFAULT_TTL: u32 = 3600;
 
-/// Interval of looking at the files unless the directive says another.
+/// The default polling interval for hosts files.
 pub const DEFAULT_RELOAD: Duration = Duration::from_secs(5);

@@ -1,5 +1,5 @@
-//! The lines that have a name, or would if they could be read: for people who ask. The files
-//! are read anew for that, as the directive reads them.
+//! Finds the lines of hosts files that define a name, including invalid ones, for diagnostics. The
+//! files are read again for each search.
 
 use portolan_proto::Name;
 
@@ -11,18 +11,18 @@ use super::task::target;
 use crate::paths;
 use crate::paths::PathListing;
 
-/// A line that has a name, or would have it.
+/// A line of a hosts file that defines a searched name, or would if it were valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostsLineMatch {
-    /// The file; none for the lines of the configuration itself.
+    /// The path of the file, or `None` for an inline line of the configuration.
     pub file: Option<String>,
-    /// Number of the line in the file, or among those of the configuration. The first is 1.
+    /// The line number within the file or among the inline lines, starting at 1.
     pub number: usize,
-    /// What is wrong with it, if anything is.
+    /// The parse error, if the line is invalid.
     pub error: Option<String>,
 }
 
-/// The lines of a directive that have a name, or would have it. Blocks.
+/// Returns the lines of a directive that define `name`, or would if they were valid. Blocks.
 pub fn lines_with(config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
     let selection = target(config).selection;
     let mut lines = Vec::new();
@@ -45,7 +45,7 @@ pub fn lines_with(config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
     lines
 }
 
-/// The same in one file.
+/// Returns the matching lines of one file, or none if it cannot be read.
 fn lines_of(path: &str, config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
     let Ok(text) = portolan_text::file::read(path, MAX_FILE_SIZE) else {
         return Vec::new();
@@ -59,7 +59,8 @@ fn lines_of(path: &str, config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch
     found.collect()
 }
 
-/// The numbers of lines that have a name, or would have it, and what is wrong with those.
+/// Yields the number of each line that mentions `name` as a host, with its parse error if it is
+/// invalid.
 fn search<'l>(
     lines: impl Iterator<Item = &'l [u8]>,
     config: &HostsConfig,
@@ -71,7 +72,8 @@ fn search<'l>(
     });
     let first = name.labels().next().unwrap_or_default().to_vec();
     let is_candidate = move |line: &[u8]| {
-        // What was typed in another alphabet is in none of the octets that are looked for.
+        // A non-ASCII line may contain the name in its Unicode form, which a byte search would
+        // miss.
         let mut parts = line.windows(first.len().max(1));
         !line.is_ascii() || parts.any(|part| part.eq_ignore_ascii_case(&first))
     };

@@ -1,4 +1,4 @@
-//! What the hosts files count.
+//! Prometheus metrics for hosts files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,52 +12,42 @@ use prometheus::IntGaugeVec;
 use prometheus::Opts;
 use prometheus::Registry;
 
-/// Metric families of all `hosts` directives. Cloning is cheap, and the clones
-/// count together.
+/// The metrics of all `hosts` directives. Clones share the same metrics.
 #[derive(Clone, Debug)]
 pub struct HostsMetrics {
-    /// Rows in effect by file.
+    /// The number of loaded rows per file.
     entries: IntGaugeVec,
-    /// Lines left out by file.
+    /// The number of skipped lines per file.
     bad_lines: IntGaugeVec,
-    /// Modification time of the file that was read last.
+    /// The modification time of the most recently read file.
     reloaded: Gauge,
-    /// How many directives count a file, by its path: the last one takes the
-    /// series away.
+    /// The number of directives that use each file. The last one to stop removes the file's series.
     holders: Arc<Mutex<BTreeMap<Arc<str>, usize>>>,
 }
 
-/// The part of one directive in the gauges of one file. Several directives may
-/// serve one file; the gauges hold the sum. Dropping takes the part away.
+/// One directive's contribution to the gauges of one file. Several directives may serve the same
+/// file, and the gauges hold the sum. Dropping this removes the contribution.
 #[derive(Debug)]
 pub(crate) struct FileGauges {
-    /// The families, to leave them.
     families: HostsMetrics,
-    /// Path of the file.
     path: Arc<str>,
-    /// Rows in effect.
     entries: GaugeShare,
-    /// Lines left out.
     bad_lines: GaugeShare,
 }
 
-/// A part of the value of a gauge.
+/// One contribution to a gauge whose value is the sum of several.
 #[derive(Debug)]
 struct GaugeShare {
-    /// The gauge.
     gauge: IntGauge,
-    /// The part.
     value: i64,
 }
 
-// === impl Families ===
-
 impl HostsMetrics {
-    /// Creates the families and adds them to a registry.
+    /// Creates the metrics and adds them to `registry`.
     ///
     /// # Errors
     ///
-    /// If the registry has a family of one of the names already.
+    /// Fails if the registry already contains a metric with one of the names.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let entries = IntGaugeVec::new(
             Opts::new(
@@ -88,7 +78,7 @@ impl HostsMetrics {
         })
     }
 
-    /// A part in the gauges of a file, at zero.
+    /// Returns a new contribution to the gauges of a file, initially zero.
     pub(crate) fn file(&self, path: Arc<str>) -> FileGauges {
         let mut holders = self.holders.lock().unwrap_or_else(PoisonError::into_inner);
         *holders.entry(Arc::clone(&path)).or_default() += 1;
@@ -100,7 +90,7 @@ impl HostsMetrics {
         }
     }
 
-    /// Takes note of the modification time of a file that was read.
+    /// Records the modification time of a file that was read.
     pub(crate) fn record_reload(&self, modified: SystemTime) {
         if let Ok(age) = modified.duration_since(SystemTime::UNIX_EPOCH) {
             self.reloaded.set(age.as_secs_f64());
@@ -108,10 +98,8 @@ impl HostsMetrics {
     }
 }
 
-// === impl FileGauges ===
-
 impl FileGauges {
-    /// Takes the figures of the last read.
+    /// Sets the counts from the latest read of the file.
     pub(crate) fn set(&mut self, entries: usize, bad_lines: usize) {
         self.entries.set(entries);
         self.bad_lines.set(bad_lines);
@@ -130,17 +118,14 @@ impl Drop for FileGauges {
         if *count == 0 {
             holders.remove(&self.path);
             for family in [&self.families.entries, &self.families.bad_lines] {
-                // Only a series that is not there cannot be removed.
+                // Removal fails only if the series does not exist.
                 let _ = family.remove_label_values(&[&*self.path]);
             }
         }
     }
 }
 
-// === impl Share ===
-
 impl GaugeShare {
-    /// A part of the gauge for a file, at zero.
     fn new(family: &IntGaugeVec, path: &str) -> Self {
         Self {
             gauge: family.with_label_values(&[path]),
@@ -148,7 +133,6 @@ impl GaugeShare {
         }
     }
 
-    /// Changes the part.
     fn set(&mut self, value: usize) {
         let value = i64::try_from(value).unwrap_or(i64::MAX);
         self.gauge.add(value - self.value);
@@ -183,7 +167,7 @@ mod tests {
         assert!(HostsMetrics::register(&registry).is_err());
     }
 
-    /// Values of `coredns_hosts_entries`.
+    /// Returns the values of `coredns_hosts_entries`.
     fn entries(registry: &Registry) -> Vec<f64> {
         registry
             .gather()

@@ -1,9 +1,8 @@
-//! The hosts format.
+//! Parses the hosts file format.
 //!
-//! A line is an address and one or more names, apart by white space or commas,
-//! with or without quotes; `#` begins a comment anywhere. What cannot be read is
-//! left out, counted, and the first few of it reported: one bad line must not
-//! cost the others.
+//! A line is an address and one or more names, separated by whitespace or commas and optionally
+//! quoted. `#` starts a comment anywhere. Invalid lines are skipped and counted, and the first few
+//! are reported, so that one bad line does not affect the others.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -19,85 +18,80 @@ use portolan_table::RecordRow;
 
 use crate::hosts::HostsConfig;
 
-/// What to make of the lines.
+/// The settings of a `hosts` directive that affect parsing.
 #[derive(Clone, Debug)]
 pub(crate) struct HostsParseOptions {
-    /// Names outside these are left out, unless there is none.
+    /// The zones to which names are restricted. An empty list allows every name.
     zones: Arc<[Name]>,
-    /// TTL of every row.
     ttl: u32,
     /// Whether addresses get PTR rows.
     reverse: bool,
 }
 
-/// What the lines say.
+/// The rows and diagnostics from parsing a hosts file.
 #[derive(Debug, Default)]
 pub(crate) struct ParsedHosts {
-    /// Rows in the order of the lines, none twice.
+    /// The rows in line order, without duplicates.
     pub(crate) rows: Vec<RecordRow>,
-    /// How many lines were left out, wholly or in part.
+    /// The number of lines that were skipped, wholly or in part.
     pub(crate) bad_count: usize,
-    /// The first [`MAX_REPORTED`] of them.
+    /// The first [`MAX_REPORTED`] invalid lines.
     pub(crate) bad_lines: Vec<BadLine>,
-    /// The first line that has a name point to 127.0.1.1 or the like, as Debian
-    /// has it for the host's own: clients that ask for it find themselves.
+    /// The number of the first line that maps a name to a loopback address such as 127.0.1.1, as
+    /// Debian does for the host's own name. Clients that query such a name would connect to
+    /// themselves.
     pub(crate) loopback_line: Option<usize>,
 }
 
-/// A line that was left out, wholly or in part.
+/// A line of a hosts file that was skipped, wholly or in part.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BadLine {
-    /// Its number; the first line is 1.
+    /// The line number, starting at 1.
     pub(crate) number: usize,
-    /// What is wrong with it.
     pub(crate) error: LineError,
-    /// The word that is wrong, or its beginning.
+    /// The offending word, possibly truncated.
     pub(crate) word: String,
 }
 
-/// What is wrong with a line, and the word that shows it.
+/// The error of a line, and the word that caused it.
 type LineErrorAndWord<'l> = (LineError, &'l [u8]);
 
-/// What is wrong with a line.
+/// The reason why a line of a hosts file is invalid.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LineError {
-    /// Its octets outside the comment are no text.
+    /// The part before any comment is not valid UTF-8.
     #[error("not valid UTF-8")]
     NotUtf8,
-    /// It does not begin with an address.
+    /// The line does not begin with an IP address.
     #[error("does not begin with an IP address")]
     BadAddress,
     /// Nothing follows the address.
     #[error("no name after the address")]
     NoName,
-    /// Names beyond [`MAX_NAMES_PER_LINE`] are left out.
+    /// The line has more than [`MAX_NAMES_PER_LINE`] names; the rest are skipped.
     #[error("more than {MAX_NAMES_PER_LINE} names in one line")]
     TooManyNames,
-    /// One of the names is none and is left out.
+    /// One of the names is invalid and is skipped.
     #[error("bad name: {0}")]
     BadName(HostNameError),
-    /// What follows the names is none, and is left out.
+    /// The line ends in a comment that does not start with `#`; the comment is skipped.
     #[error("a comment begins with '#'")]
     BadComment,
 }
 
-/// The rows so far.
+/// A line-by-line parser that accumulates the rows of a hosts file.
 struct HostsParser<'a> {
-    /// What to make of the lines.
     options: &'a HostsParseOptions,
-    /// Result so far.
     parsed: ParsedHosts,
-    /// How many names each address points to, [`MAX_NAMES_PER_POINTER`] at
-    /// most.
+    /// The number of PTR rows per address, up to [`MAX_NAMES_PER_POINTER`].
     pointers: HashMap<IpAddr, u16>,
 }
 
-/// Reads a whole file.
 pub(crate) fn parse_file(text: &[u8], options: &HostsParseOptions) -> ParsedHosts {
     parse_lines(text.split(|&octet| octet == b'\n'), options)
 }
 
-/// Reads lines one by one.
+/// Parses a sequence of lines without their line feeds.
 pub(crate) fn parse_lines<'a>(
     lines: impl Iterator<Item = &'a [u8]>,
     options: &HostsParseOptions,
@@ -124,10 +118,7 @@ pub(crate) fn parse_lines<'a>(
     parsed
 }
 
-// === impl Options ===
-
 impl HostsParseOptions {
-    /// What a directive asks for.
     pub(crate) fn new(config: &HostsConfig) -> Self {
         Self {
             zones: config.zones.clone().into(),
@@ -136,16 +127,14 @@ impl HostsParseOptions {
         }
     }
 
-    /// Whether a name is one to serve.
+    /// Returns whether `name` is within the configured zones.
     fn covers(&self, name: &Name) -> bool {
         self.zones.is_empty() || self.zones.iter().any(|zone| name.is_within(zone))
     }
 }
 
-// === impl Parsed ===
-
 impl ParsedHosts {
-    /// Counts a bad line, and keeps it if it is among the first.
+    /// Counts a bad line, and keeps its details if it is among the first `MAX_REPORTED`.
     fn report(&mut self, number: usize, (error, word): LineErrorAndWord<'_>) {
         self.bad_count += 1;
         if self.bad_lines.len() < MAX_REPORTED {
@@ -159,10 +148,8 @@ impl ParsedHosts {
     }
 }
 
-// === impl BadLine ===
-
 impl BadLine {
-    /// What to write instead, if it can be told.
+    /// Returns a suggested correction, if there is an obvious one.
     fn remedy(&self) -> Option<String> {
         match self.error {
             LineError::BadAddress => suggest_address(&self.word),
@@ -176,7 +163,7 @@ impl BadLine {
 }
 
 impl fmt::Display for BadLine {
-    /// Quotes and escapes the word: it may hold anything.
+    /// Quotes and escapes the word, because it may contain anything.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (error, word) = (&self.error, &self.word);
         if let Some((end, _)) = word.char_indices().nth(MAX_EXCERPT_CHARS) {
@@ -191,11 +178,9 @@ impl fmt::Display for BadLine {
     }
 }
 
-// === impl Reader ===
-
 impl HostsParser<'_> {
-    /// Takes one line, without its line feed. After an error the good part of
-    /// the line is in effect.
+    /// Parses one line without its line feed. After an error, the valid part of the line is still
+    /// used.
     fn parse_line<'l>(
         &mut self,
         number: usize,
@@ -238,7 +223,7 @@ impl HostsParser<'_> {
         outcome
     }
 
-    /// Adds the rows of one name.
+    /// Adds the address row and the PTR row for one name.
     fn add_host(&mut self, address: IpAddr, name: Name) {
         let ttl = self.options.ttl;
         self.parsed.rows.push(RecordRow {
@@ -246,12 +231,12 @@ impl HostsParser<'_> {
             rdata: address.into(),
             ttl,
         });
-        // A wildcard is no host, so that nothing points to it.
+        // A wildcard is not a host, so it gets no PTR row.
         if !self.options.reverse || name.is_wildcard() {
             return;
         }
-        // The reverse name is served although it is outside of the zones: it is
-        // for the server block to say which names reach this directive.
+        // The reverse name is added even if it is outside the zones: the server block decides which
+        // queries reach this directive.
         let count = self.pointers.entry(address).or_insert(0);
         if usize::from(*count) < MAX_NAMES_PER_POINTER {
             *count += 1;
@@ -264,8 +249,8 @@ impl HostsParser<'_> {
     }
 }
 
-/// Reads an address; the zone of an IPv6 address (RFC 4007 §11) has no meaning
-/// to a client and is cut.
+/// Parses an address. The zone of an IPv6 address (RFC 4007 §11) is meaningless to a client and is
+/// removed.
 fn parse_address(text: &str) -> Option<IpAddr> {
     let (address, _zone) = text.split_once('%').unwrap_or((text, ""));
     let address: IpAddr = address.parse().ok()?;
@@ -273,7 +258,7 @@ fn parse_address(text: &str) -> Option<IpAddr> {
     Some(address.to_canonical())
 }
 
-/// The first word of a line that is no text.
+/// Returns the first word of `line` that is not valid UTF-8.
 fn first_non_utf8_word(line: &[u8]) -> &[u8] {
     let mut words = line.split(u8::is_ascii_whitespace);
     words
@@ -281,7 +266,7 @@ fn first_non_utf8_word(line: &[u8]) -> &[u8] {
         .unwrap_or(line)
 }
 
-/// What to write for a first word that is no address.
+/// Suggests a correction for a first word that is not an address.
 fn suggest_address(word: &str) -> Option<String> {
     if let Ok(address) = word.parse::<SocketAddr>() {
         return Some(format!("write {} without a port", address.ip()));
@@ -296,7 +281,7 @@ fn suggest_address(word: &str) -> Option<String> {
         .bytes()
         .all(|octet| octet.is_ascii_digit() || octet == b'.')
     {
-        // Some programs take such a number for an octal one.
+        // Some programs interpret a number with leading zeros as octal.
         return parts
             .any(is_padded)
             .then(|| "remove the leading zeros from the address".to_owned());
@@ -305,29 +290,27 @@ fn suggest_address(word: &str) -> Option<String> {
     is_name.then(|| "write the address first, then its names".to_owned())
 }
 
-/// What to write for a name with a port, a path or a separator of another
-/// format.
+/// Suggests a correction for a name with a port, a path or a separator of another format.
 fn suggest_name(word: &str) -> Option<String> {
     let rest = word.split_once("://").map_or(word, |(_, rest)| rest);
     let name = rest.split([':', ';', '/']).next()?;
     (name != word && Name::from_host(name).is_ok()).then(|| format!("write {name}"))
 }
 
-/// Whether a field is where somebody begins a comment, in the way of another
-/// format.
+/// Returns whether a field looks like the start of a comment in another syntax, such as `;` or
+/// `//`.
 fn begins_comment(field: &str) -> bool {
     field.starts_with([';', '/'])
         || !field.contains(|c: char| c == '*' || c == '.' || c.is_alphanumeric())
 }
 
-/// Whether an address is one of a host for itself. Block lists have names point
-/// to 127.0.0.1, and mean it.
+/// Returns whether `address` is an IPv4 loopback address other than 127.0.0.1, which block lists
+/// use on purpose.
 fn is_host_loopback(address: IpAddr) -> bool {
     address.is_loopback() && address.is_ipv4() && address != IpAddr::V4(Ipv4Addr::LOCALHOST)
 }
 
-/// Leaves out rows that stand further up already: an RRset is a set
-/// (RFC 2181 §5).
+/// Removes duplicate rows, keeping the first of each: an RRset is a set (RFC 2181 §5).
 fn drop_repeated(rows: &mut Vec<RecordRow>) {
     let mut order: Vec<usize> = (0..rows.len()).collect();
     order.sort_unstable_by(|&a, &b| rows[a].cmp(&rows[b]).then(a.cmp(&b)));
@@ -343,17 +326,17 @@ fn drop_repeated(rows: &mut Vec<RecordRow>) {
     rows.retain(|_| !repeated.next().unwrap_or(false));
 }
 
-/// Names that one line may hold.
+/// The maximum number of names on one line.
 pub const MAX_NAMES_PER_LINE: usize = 1024;
 
-/// Names that one address of a file may point back to. More do not fit into a
-/// response anyhow, and block lists give thousands of names one address.
+/// The maximum number of PTR rows for one address in a file. More would not fit in a response, and
+/// block lists map thousands of names to one address.
 pub const MAX_NAMES_PER_POINTER: usize = 1024;
 
-/// Characters of a bad word that are shown.
+/// The maximum number of characters of a bad word that a message quotes.
 const MAX_EXCERPT_CHARS: usize = 80;
 
-/// Bad lines that are reported one by one.
+/// The maximum number of bad lines that are reported individually.
 pub(crate) const MAX_REPORTED: usize = 10;
 
 #[cfg(test)]

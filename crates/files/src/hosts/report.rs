@@ -1,4 +1,4 @@
-//! Reports the lines of hosts files that are ignored or doubtful.
+//! Reports the lines of hosts files that are ignored or suspicious.
 
 use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
@@ -7,7 +7,7 @@ use super::parse::ParsedHosts;
 use crate::problems::{BAD_HOSTS_LINES, DOUBTFUL_FILE, with_restart};
 use crate::target::MonitorConfig;
 
-/// Raises or clears the problems of one file. `place` turns the number of a line into `FILE:LINE`.
+/// Raises or clears the problems of one file. `position` converts a line number to `FILE:LINE`.
 pub(super) fn lines(
     reporter: &ProblemReporter,
     target: &MonitorConfig,
@@ -41,7 +41,7 @@ pub(super) fn lines(
             "Correct or remove the line.".to_owned(),
         ))
         .with_plugin(plugin);
-    // The log has one entry for each line and load, also while the problem stays the same.
+    // Log every line on each load, even if the problem is unchanged.
     reporter.raise_with(problem.clone(), |_| {});
     let (problem, hint) = (problem.kind.code, &*problem.remedy);
     for line in &parsed.bad_lines {

@@ -1,4 +1,4 @@
-//! The task of one `hosts` directive: follows the files, sends what they say.
+//! The task of one `hosts` directive, which monitors its files and sends their rows to the table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,32 +35,25 @@ use crate::sink::FileTaskHandle;
 use crate::stopped::FileTaskError;
 use crate::target::MonitorConfig;
 
-/// Keeps the rows of one `hosts` directive true to its files.
+/// A task that keeps the rows of one `hosts` directive in sync with its files.
 #[derive(Debug)]
 pub struct HostsTask {
-    /// What the directive asks for.
     config: Arc<HostsConfig>,
-    /// How lines are read.
     options: HostsParseOptions,
-    /// Looks at the files.
     monitor: FileMonitor,
-    /// Figures of each file in effect.
+    /// The gauges of each loaded file.
     gauges: BTreeMap<Arc<str>, FileGauges>,
-    /// Where all the figures go.
     metrics: HostsMetrics,
-    /// Where the rows go.
     sink: BatchSink,
     reporter: ProblemReporter,
 }
 
-// === impl HostsTask ===
-
 impl HostsTask {
-    /// Starts the task. The first batch comes as soon as the files are read and
-    /// holds the rows of all of them; later ones hold the files that changed.
+    /// Starts the task. The first batch is sent as soon as the files are read and contains the rows
+    /// of all of them; later batches contain only changed files.
     ///
-    /// The task ends when it is cancelled or nobody takes its batches. It does
-    /// not withdraw its rows then: whoever ends it knows what follows.
+    /// The task ends when it is cancelled or the receiver of `changes` is closed. It does not
+    /// withdraw its rows then; that is left to the caller.
     ///
     /// # Panics
     ///
@@ -91,7 +84,7 @@ impl HostsTask {
         handle
     }
 
-    /// Runs until something stops it.
+    /// Scans the files repeatedly, and returns the reason for stopping.
     async fn run(mut self) -> FileTaskError {
         let target = self.monitor.target();
         loop {
@@ -104,7 +97,7 @@ impl HostsTask {
         }
     }
 
-    /// Looks at the files, and sends what changed.
+    /// Scans the files once and sends the changes.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
         let options = self.options.clone();
         let scan = self
@@ -118,7 +111,7 @@ impl HostsTask {
         Ok(())
     }
 
-    /// The changes that follow from a look.
+    /// Converts the result of a scan to table changes, and updates metrics and problems.
     fn process_scan(&mut self, scan: ScanResult<ParsedHosts>) -> Vec<SourceChange> {
         let mut changes = Vec::new();
         for load in scan.loads {
@@ -139,7 +132,8 @@ impl HostsTask {
         changes
     }
 
-    /// Sends changes, if any; the first time in any case.
+    /// Sends `changes` if there are any. The first batch is always sent, and includes the inline
+    /// lines.
     async fn publish(&mut self, mut changes: Vec<SourceChange>) -> Result<(), FileTaskError> {
         if self.sink.is_fresh() {
             changes.extend(self.inline());
@@ -158,7 +152,7 @@ impl HostsTask {
             .await
     }
 
-    /// The rows of the configuration itself, if it has lines.
+    /// Parses the inline lines of the configuration, or returns `None` if there are none.
     fn inline(&mut self) -> Option<SourceChange> {
         let config = Arc::clone(&self.config);
         if config.inline.is_empty() {
@@ -173,7 +167,6 @@ impl HostsTask {
         Some(self.change(RecordSource::Inline, parsed))
     }
 
-    /// A change to what was parsed.
     fn change(&self, source: RecordSource, parsed: ParsedHosts) -> SourceChange {
         SourceChange {
             layer: self.config.layer,
@@ -182,7 +175,8 @@ impl HostsTask {
         }
     }
 
-    /// Counts and logs what was parsed; `place` says where a line stands.
+    /// Updates the metrics, log and problems for a parsed file. `position` formats a line number
+    /// for messages.
     fn report(
         &mut self,
         label: &Arc<str>,
@@ -194,7 +188,7 @@ impl HostsTask {
             .entry(Arc::clone(label))
             .or_insert_with(|| metrics.file(Arc::clone(label)))
             .set(parsed.rows.len(), parsed.bad_count);
-        // Until it is ready, one line tells of all files.
+        // During the initial load, one summary line covers all files.
         if self.sink.is_fresh() || &**label == INLINE {
             debug!(plugin = PLUGIN, hostsfile = %label, entries = parsed.rows.len(), "hosts file read");
         } else {
@@ -210,7 +204,7 @@ impl HostsTask {
     }
 }
 
-/// What a directive follows.
+/// Describes the files to monitor for a `hosts` directive.
 pub(crate) fn target(config: &HostsConfig) -> MonitorConfig {
     MonitorConfig {
         plugin: PLUGIN,
@@ -237,10 +231,9 @@ pub(crate) fn target(config: &HostsConfig) -> MonitorConfig {
     }
 }
 
-/// Name of the directive in logs.
 const PLUGIN: &str = "hosts";
 
-/// What stands for the path of lines within the configuration in metrics.
+/// The file label that metrics use for inline lines.
 const INLINE: &str = "inline";
 
 #[cfg(test)]

@@ -10,10 +10,11 @@ use tokio::sync::Notify;
 
 use crate::watch_paths::ANY_NAME;
 
-/// A watch descriptor with the name of a directory entry, or without one for the place itself.
+/// A watch descriptor with the name of a directory entry, or with `None` for the watched path
+/// itself.
 pub(super) type WatchKey = (i32, Option<OsString>);
 
-/// The most files whose unfinished writes are tracked at a time.
+/// The maximum number of files whose unfinished writes are tracked at a time.
 const MAX_WRITTEN: usize = 16_384;
 
 /// The subscribers and the unfinished writes of an inotify instance.
@@ -29,8 +30,6 @@ pub(super) struct SubscriberTable {
     in_progress: usize,
     last_id: u64,
 }
-
-// === impl Table ===
 
 impl SubscriberTable {
     /// Returns the ID of a subscriber that is about to add watches.
@@ -78,7 +77,7 @@ impl SubscriberTable {
         self.written.get(key).copied()
     }
 
-    /// Handles an event.
+    /// Wakes the subscribers of an event and updates the unfinished writes.
     pub(super) fn handle(&mut self, key: WatchKey, event: ReadFlags, now: Instant) {
         if event.contains(ReadFlags::QUEUE_OVERFLOW) {
             self.written.clear();

@@ -201,7 +201,7 @@ fn an_unreadable_file_is_kept_and_is_an_error_until_it_is_read() {
         ));
         assert!(plan.withdrawn.is_empty());
     }
-    // The stamp is that of the content in effect.
+    // The stamp equals that of the loaded content.
     let request = files.scan(10_000, &[("hosts", 10)]).reads.remove(0);
     let now = files.at(10_000);
     files
@@ -279,7 +279,7 @@ fn forgotten_files_are_read_again_once() {
     assert!(model.scan(3000, &[("a", 10)]).reads.is_empty());
 }
 
-/// A state with one configured path, and a clock that starts at 0 ms.
+/// A `FileTracker` with one configured path and a simulated clock that starts at 0 ms.
 struct TrackerFixture {
     state: FileTracker,
     epoch: Instant,
@@ -293,7 +293,7 @@ impl TrackerFixture {
         }
     }
 
-    /// A state in which a file was loaded at 0 ms.
+    /// Creates a tracker in which a file was loaded at 0 ms.
     fn loaded(path: &str, size: u64) -> Self {
         let mut model = Self::new();
         model.scan(0, &[(path, size)]);

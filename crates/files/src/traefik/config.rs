@@ -1,4 +1,4 @@
-//! What a `traefik-externals` directive asks for.
+//! The configuration of a `traefik-externals` directive.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,34 +11,32 @@ use tokio::sync::watch;
 /// Environment variables by name.
 pub type EnvVariables = BTreeMap<String, String>;
 
-/// One `traefik-externals` directive.
+/// The configuration of one `traefik-externals` directive.
 #[derive(Clone, Debug)]
 pub struct TraefikConfig {
-    /// Layer that the rows go to.
+    /// The layer of the record table that receives the rows.
     pub layer: LayerId,
-    /// Directory of the files. It need not exist yet.
+    /// The directory of the Traefik files. It need not exist yet.
     pub directory: String,
-    /// Files of variables for templates, or patterns of such; later ones beat
+    /// The paths or patterns of env files with variables for templates. Later files override
     /// earlier ones. They need not exist yet.
     pub env_files: Vec<String>,
-    /// Variables of the process. They beat those of the files.
+    /// The environment variables of the process, which override those of the files.
     pub variables: Arc<EnvVariables>,
-    /// Where the names point: the addresses of Traefik's host, which may change.
+    /// The addresses of Traefik's host, to which all names resolve. They may change at run time.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
-    /// Whether they are the public ones: then names exist before they are known.
+    /// Whether `host_ips` are the host's public addresses. If so, the names exist even before the
+    /// addresses are known.
     pub host_is_public: bool,
-    /// TTL of every row in seconds; [`DEFAULT_TTL`].
+    /// The TTL of every row, in seconds. The default is [`DEFAULT_TTL`].
     pub ttl: u32,
-    /// How often to look at the files even if no change is reported;
+    /// The polling interval, which applies even without change notifications. The default is
     /// [`DEFAULT_RELOAD`].
     pub reload: Duration,
 }
 
-// === impl Config ===
-
 impl TraefikConfig {
-    /// A directive without variables, with addresses that do not change and the
-    /// defaults otherwise.
+    /// Creates a configuration with fixed addresses, no variables and default settings.
     pub fn new(layer: LayerId, directory: String, host_ips: Vec<IpAddr>) -> Self {
         Self {
             layer,
@@ -53,8 +51,8 @@ impl TraefikConfig {
     }
 }
 
-/// TTL in seconds unless the directive says another.
+/// The default TTL of records from Traefik files, in seconds.
 pub const DEFAULT_TTL: u32 = 60;
 
-/// Interval of looking at the files.
+/// The default polling interval for Traefik files.
 pub const DEFAULT_RELOAD: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! Files of environment variables, as compose files know them.
+//! Parses env files in the format of Docker Compose.
 //!
 //! ```text
 //! # comment
@@ -12,28 +12,26 @@ use std::borrow::Cow;
 
 use super::config::EnvVariables;
 
-/// What a file says.
+/// The parsed content of an env file.
 #[derive(Debug, Default)]
 pub(crate) struct EnvFile {
-    /// The variables in the order of the lines.
+    /// The assignments in line order.
     assignments: Vec<EnvAssignment>,
-    /// Numbers of lines that say nothing; the first line is 1.
+    /// The numbers of the invalid lines, starting at 1.
     pub(crate) bad_lines: Vec<usize>,
 }
 
-/// A line that sets a variable.
+/// A line of an env file that sets a variable.
 #[derive(Debug)]
 struct EnvAssignment {
-    /// Its name.
     name: String,
-    /// Its value, as it is written.
+    /// The value, before references are expanded.
     value: String,
-    /// Whether other variables are named in the value, which has no single
-    /// quotes then.
+    /// Whether the value contains `$` and is not single-quoted, so that references must be
+    /// expanded.
     has_references: bool,
 }
 
-/// Reads a file.
 pub(crate) fn parse(text: &[u8]) -> EnvFile {
     let mut file = EnvFile::default();
     for (index, line) in text.split(|&octet| octet == b'\n').enumerate() {
@@ -45,16 +43,14 @@ pub(crate) fn parse(text: &[u8]) -> EnvFile {
     file
 }
 
-// === impl EnvFile ===
-
 impl EnvFile {
-    /// How many lines set a variable.
+    /// Returns the number of assignments.
     pub(crate) fn len(&self) -> usize {
         self.assignments.len()
     }
 
-    /// Sets the variables among others. References are to variables of the
-    /// process, which come first, or to those set so far.
+    /// Adds the file's variables to `variables`. References resolve to the process environment
+    /// `own` first, and then to the variables set so far.
     pub(crate) fn apply(&self, variables: &mut EnvVariables, own: &EnvVariables) {
         for assignment in &self.assignments {
             let value = if assignment.has_references {
@@ -71,8 +67,7 @@ impl EnvFile {
     }
 }
 
-/// Reads a line: nothing if it is bad, and nothing within if it sets no
-/// variable.
+/// Parses a line. Returns `None` if it is invalid, and `Some(None)` if it sets no variable.
 #[expect(clippy::option_option, reason = "bad and empty are different things")]
 fn read_line(line: &str) -> Option<Option<EnvAssignment>> {
     let line = line.trim();
@@ -84,7 +79,7 @@ fn read_line(line: &str) -> Option<Option<EnvAssignment>> {
         _ => line,
     };
     let Some((name, value)) = line.split_once('=') else {
-        // A name alone hands a variable of the process on, which counts anyway.
+        // A bare name passes on a variable of the process, which is visible anyway.
         return is_name(line).then_some(None);
     };
     let name = name.trim_end();
@@ -99,10 +94,9 @@ fn read_line(line: &str) -> Option<Option<EnvAssignment>> {
     }))
 }
 
-/// A value with its references replaced. One to a variable that is not set
-/// stays as it is, so that whoever uses the value can tell, and so does one that
-/// would make the value longer than [`MAX_VALUE`]. `depth` is how many others the
-/// value is the default of.
+/// Expands the references in a value. A reference is left as written if its variable is unset, so
+/// that the user of the value can detect that, or if it would make the value longer than
+/// [`MAX_VALUE_BYTES`]. `depth` is the nesting level within default values.
 fn expand<'v>(value: &'v str, known: &dyn Fn(&str) -> Option<&'v str>, depth: usize) -> String {
     let mut replaced = String::new();
     let mut rest = value;
@@ -122,7 +116,8 @@ fn expand<'v>(value: &'v str, known: &dyn Fn(&str) -> Option<&'v str>, depth: us
     replaced + rest
 }
 
-/// What a reference stands for, without its `$`; what follows it.
+/// Resolves the reference at the start of `text`, which follows a `$`. Returns its value, if any,
+/// and the remaining text.
 fn resolve_reference<'v>(
     text: &'v str,
     known: &dyn Fn(&str) -> Option<&'v str>,
@@ -136,7 +131,7 @@ fn resolve_reference<'v>(
         return (known(name).map(Cow::from), after);
     };
     let Some((inner, after)) = split_at_brace(braced) else {
-        // It does not end: the rest stays as it is.
+        // The brace is not closed, so the rest is left as written.
         return (None, "");
     };
     let end = inner
@@ -157,8 +152,7 @@ fn resolve_reference<'v>(
     (found, after)
 }
 
-/// Takes a text apart at the brace that closes it: references within have their
-/// own.
+/// Splits `text` at the closing brace of the current reference, skipping nested references.
 fn split_at_brace(text: &str) -> Option<(&str, &str)> {
     let mut open = 0;
     let mut before = b' ';
@@ -174,17 +168,15 @@ fn split_at_brace(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// Whether a text can be the name of a variable.
 fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(is_name_part)
 }
 
-/// Whether a character may be in the name of a variable.
 fn is_name_part(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.')
 }
 
-/// Reads a value, quoted or not.
+/// Parses a quoted or unquoted value. Returns `None` if its quoting is invalid.
 fn read_value(text: &str) -> Option<String> {
     if let Some(quoted) = text.strip_prefix('\'') {
         let (value, rest) = quoted.split_once('\'')?;
@@ -194,7 +186,7 @@ fn read_value(text: &str) -> Option<String> {
         let (value, rest) = read_escaped(quoted)?;
         return is_line_end(rest).then_some(value);
     }
-    // A comment is apart by white space.
+    // A comment must be preceded by whitespace.
     let mut before = ' ';
     let comment = text.find(|c: char| {
         let begins = c == '#' && before.is_whitespace();
@@ -205,13 +197,13 @@ fn read_value(text: &str) -> Option<String> {
     Some(value.trim_end().to_owned())
 }
 
-/// Whether nothing follows a quoted value.
+/// Returns whether only whitespace or a comment follows a quoted value.
 fn is_line_end(rest: &str) -> bool {
     let rest = rest.trim_start();
     rest.is_empty() || rest.starts_with('#')
 }
 
-/// Reads up to a double quote; what follows.
+/// Decodes a double-quoted value up to its closing quote, and returns it with the remaining text.
 fn read_escaped(text: &str) -> Option<(String, &str)> {
     let mut value = String::new();
     let mut rest = text.chars();
@@ -232,10 +224,10 @@ fn read_escaped(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// Octets of the longest value that references make.
+/// The maximum length of a value after expansion.
 const MAX_VALUE_BYTES: usize = 4096;
 
-/// How many defaults of references may be in one another.
+/// The maximum nesting depth of default values.
 const MAX_DEPTH: usize = 8;
 
 #[cfg(test)]
@@ -351,7 +343,7 @@ mod tests {
         }
     }
 
-    /// The variables of a file alone.
+    /// Returns the variables of a file, with an empty process environment.
     fn variables(file: &EnvFile) -> EnvVariables {
         let mut variables = EnvVariables::new();
         file.apply(&mut variables, &EnvVariables::new());

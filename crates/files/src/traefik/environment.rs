@@ -1,5 +1,5 @@
-//! The variables of templates: those of the files of one directive, in their
-//! order, and those of the process, which come first.
+//! The variables for templates: those of a directive's env files, in order, overridden by those of
+//! the process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,24 +18,21 @@ use crate::problems::BAD_ENV_LINES;
 use crate::stopped::FileTaskError;
 use crate::target::MonitorConfig;
 
-/// Follows the files of variables.
+/// The variables for Traefik templates, kept in sync with the env files.
 #[derive(Debug)]
 pub(crate) struct TemplateEnvironment {
-    /// Looks at the files, if there are any.
+    /// The monitor of the env files, or `None` if none are configured.
     monitor: Option<FileMonitor>,
-    /// What each file says.
+    /// The parsed content of each env file.
     files: BTreeMap<Arc<str>, EnvFile>,
-    /// Variables of the process.
+    /// The environment variables of the process.
     process_env: Arc<EnvVariables>,
-    /// All variables.
+    /// The variables of the files and the process, merged.
     merged: Arc<EnvVariables>,
     reporter: ProblemReporter,
 }
 
-// === impl Environment ===
-
 impl TemplateEnvironment {
-    /// Has not looked yet.
     pub(crate) fn new(target: MonitorConfig, own: &Arc<EnvVariables>) -> Self {
         Self {
             monitor: (!target.paths.is_empty()).then(|| FileMonitor::new(target)),
@@ -46,17 +43,17 @@ impl TemplateEnvironment {
         }
     }
 
-    /// The variables in effect.
+    /// Returns the current variables.
     pub(crate) fn variables(&self) -> Arc<EnvVariables> {
         Arc::clone(&self.merged)
     }
 
-    /// Whether each file has been read.
+    /// Returns whether every env file has been read.
     pub(crate) fn has_read_all(&self) -> bool {
         self.monitor.as_ref().is_none_or(FileMonitor::has_read_all)
     }
 
-    /// Looks at the files; whether the variables may be others.
+    /// Scans the env files, and returns whether the variables may have changed.
     pub(crate) async fn scan(&mut self) -> Result<bool, FileTaskError> {
         let Some(monitor) = &mut self.monitor else {
             return Ok(false);
@@ -94,14 +91,14 @@ impl TemplateEnvironment {
         Ok(changed)
     }
 
-    /// Watches what the last look depended on.
+    /// Updates the inotify watches to the paths that the last scan depended on.
     pub(crate) async fn watch(&mut self) {
         if let Some(monitor) = &mut self.monitor {
             monitor.watch().await;
         }
     }
 
-    /// Waits until there is a reason to look.
+    /// Waits until the env files should be scanned again.
     pub(crate) async fn wait_for_change(&self) {
         match &self.monitor {
             Some(monitor) => monitor.wait_for_change().await,

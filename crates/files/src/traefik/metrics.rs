@@ -1,4 +1,4 @@
-//! What Traefik's files count.
+//! Prometheus metrics for Traefik files.
 
 use portolan_proto::Rtype;
 use prometheus::IntCounter;
@@ -7,41 +7,35 @@ use prometheus::IntGauge;
 use prometheus::Opts;
 use prometheus::Registry;
 
-/// Metric families of all `traefik-externals` directives. Cloning is cheap,
-/// and the clones count together.
+/// The metrics of all `traefik-externals` directives. Clones share the same metrics.
 #[derive(Clone, Debug)]
 pub struct TraefikMetrics {
-    /// Names in effect.
+    /// The number of loaded names.
     records: IntGauge,
-    /// Routers left out.
+    /// The number of skipped routers.
     bad_routers: IntGauge,
-    /// Looks that found something new.
+    /// The number of scans that found a change.
     pub(crate) reloads: IntCounter,
-    /// Files that could not be read.
+    /// The number of files that could not be read or parsed.
     pub(crate) parse_errors: IntCounter,
-    /// Queries of type A, then AAAA, for names that are known, then unknown.
+    /// The query counters, indexed by type (A, AAAA) and then by result (known, unknown).
     queries: [[IntCounter; 2]; 2],
 }
 
-/// The part of one directive in the gauges. Dropping takes the part away.
+/// One directive's contribution to the Traefik gauges. Dropping this removes the contribution.
 #[derive(Debug)]
 pub(crate) struct TraefikGauges {
-    /// The families.
     families: TraefikMetrics,
-    /// Names in effect.
     records: i64,
-    /// Routers left out.
     bad_routers: i64,
 }
 
-// === impl Families ===
-
 impl TraefikMetrics {
-    /// Creates the families and adds them to a registry.
+    /// Creates the metrics and adds them to `registry`.
     ///
     /// # Errors
     ///
-    /// If the registry has a family of one of the names already.
+    /// Fails if the registry already contains a metric with one of the names.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let queries = IntCounterVec::new(
             Opts::new(
@@ -79,7 +73,7 @@ impl TraefikMetrics {
         Ok(families)
     }
 
-    /// Counts a query for a name that no stage before knew.
+    /// Counts an A or AAAA query that no earlier stage answered. Other types are ignored.
     pub fn count_query(&self, qtype: Rtype, is_known: bool) {
         let [v4, v6] = &self.queries;
         let [success, miss] = match qtype {
@@ -90,7 +84,7 @@ impl TraefikMetrics {
         if is_known { success.inc() } else { miss.inc() }
     }
 
-    /// A part in the gauges, at zero.
+    /// Returns a new contribution to the gauges, initially zero.
     pub(crate) fn share(&self) -> TraefikGauges {
         TraefikGauges {
             families: self.clone(),
@@ -100,10 +94,8 @@ impl TraefikMetrics {
     }
 }
 
-// === impl Share ===
-
 impl TraefikGauges {
-    /// Takes the figures in effect.
+    /// Sets the directive's current counts.
     pub(crate) fn set(&mut self, records: usize, bad_routers: usize) {
         update_gauge(&self.families.records, &mut self.records, records);
         update_gauge(
@@ -120,7 +112,7 @@ impl Drop for TraefikGauges {
     }
 }
 
-/// Changes a part of a gauge.
+/// Updates one contribution `part` to a summed gauge.
 fn update_gauge(gauge: &IntGauge, part: &mut i64, value: usize) {
     let value = i64::try_from(value).unwrap_or(i64::MAX);
     gauge.add(value - *part);

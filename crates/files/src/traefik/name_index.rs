@@ -1,7 +1,6 @@
-//! The names of all files of one directive.
+//! An index of the names in all files of one directive.
 //!
-//! A name may be in several files; it counts once, and all names together are
-//! bounded.
+//! A name that is in several files is counted once, and the total number of names is limited.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
@@ -11,39 +10,37 @@ use portolan_proto::Name;
 
 use super::MAX_NAMES;
 
-/// Which file has which names.
+/// The names of each Traefik file, with a reference count per name.
 #[derive(Debug, Default)]
 pub(crate) struct NameIndex {
-    /// The names of each file in effect.
+    /// The names of each loaded file.
     files: BTreeMap<Arc<str>, IndexedFile>,
-    /// How many files have a name.
+    /// The number of files that contain each name.
     counts: HashMap<Name, usize>,
-    /// How many routers are left out, wholly or in part.
+    /// The total number of routers that are skipped, wholly or in part.
     bad_count: usize,
 }
 
-/// One file.
+/// The names and the number of bad routers of one Traefik file.
 #[derive(Debug, Default)]
 struct IndexedFile {
-    /// Its names, without those that found no room.
+    /// The file's names, except those that exceeded the limit.
     names: Vec<Name>,
-    /// Routers that were left out, wholly or in part.
+    /// The number of routers that were skipped, wholly or in part.
     bad_count: usize,
 }
 
-/// What becomes of a file.
+/// The effect of reloading one file on the name index.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NameIndexUpdate {
-    /// Its names, if they are not what they were.
+    /// The file's names, or `None` if they are unchanged.
     pub(crate) names: Option<Vec<Name>>,
-    /// How many names found no room.
+    /// The number of names that exceeded the limit.
     pub(crate) left_out: usize,
 }
 
-// === impl Ledger ===
-
 impl NameIndex {
-    /// Takes what a file says now.
+    /// Replaces the names and the number of bad routers of a file.
     pub(crate) fn set(
         &mut self,
         path: Arc<str>,
@@ -65,28 +62,28 @@ impl NameIndex {
         update
     }
 
-    /// Forgets a file; whether it had names.
+    /// Removes a file, and returns whether it had names.
     pub(crate) fn remove(&mut self, path: &str) -> bool {
         self.take(path).is_some_and(|entry| !entry.names.is_empty())
     }
 
-    /// The files, each with its names.
+    /// Returns each file with its names.
     pub(crate) fn files(&self) -> impl Iterator<Item = (&Arc<str>, &[Name])> {
         let files = self.files.iter();
         files.map(|(path, entry)| (path, entry.names.as_slice()))
     }
 
-    /// How many names there are.
+    /// Returns the number of distinct names.
     pub(crate) fn name_count(&self) -> usize {
         self.counts.len()
     }
 
-    /// How many routers are left out, wholly or in part.
+    /// Returns the number of routers that are skipped, wholly or in part.
     pub(crate) fn bad_count(&self) -> usize {
         self.bad_count
     }
 
-    /// Takes a file out.
+    /// Removes a file and releases its names.
     fn take(&mut self, path: &str) -> Option<IndexedFile> {
         let entry = self.files.remove(path)?;
         self.bad_count -= entry.bad_count;
@@ -101,7 +98,7 @@ impl NameIndex {
         Some(entry)
     }
 
-    /// Counts a name, if there is room for it.
+    /// Adds a reference to `name`. Returns `false` if it is new and the limit has been reached.
     fn add_name(&mut self, name: &Name) -> bool {
         if let Some(count) = self.counts.get_mut(name) {
             *count += 1;

@@ -11,15 +11,15 @@ use super::PLUGIN;
 use super::routers::{ParsedRouters, RouterError, TraefikFileError};
 use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
 
-/// The problems of the content of all files.
+/// The reporter of problems in the content of Traefik files.
 #[derive(Debug, Default)]
 pub(super) struct TraefikReporter {
     reporter: ProblemReporter,
     logged: BTreeMap<Arc<str>, LoggedWarnings>,
 }
 
-/// What has been logged about a file. One problem covers all its routers, but the log has a line
-/// for each cause.
+/// The warnings that have been logged for one file, to avoid repeating them. One problem covers all
+/// its routers, but the log has a line for each cause.
 #[derive(Debug, Default)]
 struct LoggedWarnings {
     /// The variables that are missing.
@@ -30,8 +30,6 @@ struct LoggedWarnings {
     unknown: BTreeSet<String>,
     has_pattern: bool,
 }
-
-// === impl Report ===
 
 impl TraefikReporter {
     /// Reports a file that cannot be parsed.
@@ -106,8 +104,6 @@ impl TraefikReporter {
         }
     }
 }
-
-// === impl Logged ===
 
 impl LoggedWarnings {
     fn log(&mut self, path: &str, parsed: &ParsedRouters) {
@@ -243,7 +239,7 @@ fn unknown_names(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
     )
 }
 
-/// What to do about a variable whose name holds a default, as compose files
-/// have it: to Go it is all name.
+/// The hint for a variable name that contains a Compose-style default, which Go templates treat as
+/// part of the name.
 const DEFAULT_SYNTAX_HINT: &str =
     r#"templates have defaults apart: {{ env "NAME" | default "value" }}"#;

@@ -1,4 +1,4 @@
-//! The router that is for a name: for people who ask. The file is read anew for that.
+//! Finds the router that produces a name, for diagnostics. The file is read again for each search.
 
 use portolan_proto::Name;
 
@@ -8,7 +8,7 @@ use super::TraefikConfig;
 use super::env_file;
 use super::routers;
 
-/// The router of a file that is for a name. Blocks.
+/// Returns the name of the router in the file `path` whose rule contains `name`, if any. Blocks.
 pub fn router_with(config: &TraefikConfig, path: &str, name: &Name) -> Option<String> {
     let mut variables = EnvVariables::new();
     for file in &config.env_files {

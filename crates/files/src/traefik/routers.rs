@@ -1,4 +1,4 @@
-//! One file to the names of its routers.
+//! Extracts the host names from the routers of one Traefik file.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -19,79 +19,75 @@ use portolan_yaml::YamlError;
 
 use super::config::EnvVariables;
 
-/// What the routers of a file say.
+/// The host names and diagnostics from the routers of one Traefik file.
 #[derive(Debug, Default)]
 pub(crate) struct ParsedRouters {
-    /// The names they are for, each once, in the order of the file.
+    /// The host names in file order, without duplicates.
     pub(crate) names: Vec<Name>,
-    /// Variables without a value, and how many routers are left out for each.
+    /// The unset variables, with the number of routers skipped because of each.
     pub(crate) missing_variables: BTreeMap<String, usize>,
-    /// Functions of the template that are not known, and how many routers are
-    /// left out for each.
+    /// The unsupported template functions, with the number of routers skipped because of each.
     pub(crate) unknown_functions: BTreeMap<String, usize>,
-    /// The first [`MAX_REPORTED`] routers that are left out for each of these variables and
-    /// functions.
+    /// The first [`MAX_REPORTED`] skipped routers for each unset variable and unsupported function.
     pub(crate) skipped_routers: BTreeMap<String, Vec<String>>,
-    /// How many routers were left out, or have a text that is no name.
+    /// The number of routers that were skipped or contain an invalid name.
     pub(crate) bad_count: usize,
-    /// The first [`MAX_REPORTED`] of them, those apart that lack a value.
+    /// The first [`MAX_REPORTED`] bad routers, except those in `skipped_routers`.
     pub(crate) bad_routers: Vec<BadRouter>,
-    /// Whether a router is for names that match a pattern.
+    /// Whether a router matches host names by a regular expression.
     pub(crate) has_pattern: bool,
-    /// The first router that is for the name that is looked for, as far as it is fit for a
-    /// log.
+    /// The first router whose rule contains the searched name, truncated for logging.
     pub(crate) found: Option<String>,
 }
 
-/// A router that was left out, wholly or in part.
+/// A Traefik router that was skipped, wholly or in part.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BadRouter {
-    /// Its name, as far as it is fit for a log.
+    /// The router's name, truncated for logging.
     pub(crate) router: String,
-    /// What is wrong with it.
     pub(crate) error: RouterError,
 }
 
-/// What is wrong with a router.
+/// The reason why a Traefik router is skipped, wholly or in part.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RouterError {
-    /// Its rule is none.
+    /// The router's rule cannot be parsed.
     #[error("{0}")]
     Rule(#[from] RuleError),
-    /// One of its names is none; the others count.
+    /// One name in the rule is invalid; the others are still served.
     #[error("bad name: {0}")]
     Name(InvalidHostName),
-    /// It is outside the sections that Traefik reads.
+    /// The router is outside the sections that Traefik reads.
     #[error("the key {0:?} is at the top level, where Traefik does not look for routers")]
     TopLevel(String),
 }
 
-/// Why a file says nothing.
+/// The reason why a Traefik file cannot be parsed at all.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TraefikFileError {
-    /// It is no text.
+    /// The file is not valid UTF-8.
     #[error("line {line}: not valid UTF-8: save the file in that encoding")]
     NotUtf8 {
-        /// Where; the first line is 1.
+        /// The line number, starting at 1.
         line: usize,
     },
-    /// It is no template.
+    /// The file is not a valid Go template.
     #[error("{0}")]
     Template(#[from] TemplateError),
-    /// It is no YAML.
+    /// The rendered file is not valid YAML.
     #[error("{0}")]
     Yaml(#[from] YamlError),
-    /// It is no TOML.
+    /// The rendered file is not valid TOML.
     #[error("line {line}: {message}")]
     Toml {
-        /// Where; the first line is 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong.
+        /// The parser's error message.
         message: String,
     },
 }
 
-/// Reads a file. Its extension says what it is.
+/// Parses a Traefik file, as TOML or YAML depending on the extension of `path`.
 pub(crate) fn parse(
     path: &str,
     text: &[u8],
@@ -100,7 +96,7 @@ pub(crate) fn parse(
     parse_for(path, text, variables, None)
 }
 
-/// The same, looking for the router of a name.
+/// Parses a Traefik file, and also records the first router whose rule contains `sought`.
 pub(crate) fn parse_for(
     path: &str,
     text: &[u8],
@@ -110,7 +106,7 @@ pub(crate) fn parse_for(
     let text = str::from_utf8(text).map_err(|error| TraefikFileError::NotUtf8 {
         line: line_at(text, error.valid_up_to()),
     })?;
-    // Traefik gives its templates no data but this.
+    // This is the only data that Traefik passes to its templates.
     let data = false.into();
     let env = |name: &str| variables.get(name).cloned();
     let rendered = Template::parse(text)?.render(&data, &env)?;
@@ -136,24 +132,19 @@ pub(crate) fn parse_for(
     Ok(reader.parsed)
 }
 
-/// The routers so far.
+/// A collector of the names and errors from the routers of one file.
 struct RouterCollector<'g> {
-    /// Result so far.
     parsed: ParsedRouters,
-    /// What the text lacks.
+    /// The parts of the template that could not be rendered.
     gaps: &'g UnresolvedValues,
-    /// The names so far.
     seen: HashSet<Name>,
-    /// The rules so far.
     rules: HashSet<String>,
-    /// The name that is looked for, if one is.
+    /// The name whose router is searched for, if any.
     sought: Option<&'g Name>,
 }
 
-// === impl Reader ===
-
 impl RouterCollector<'_> {
-    /// Takes a router.
+    /// Parses the rule of a router, and collects its names or its error.
     fn router(&mut self, router: &str, rule: &str) {
         self.rules.insert(rule.to_owned());
         if let Some(gap) = self.gaps.first_in(rule) {
@@ -203,7 +194,7 @@ impl RouterCollector<'_> {
         }
     }
 
-    /// Counts what is wrong, and keeps it if it is among the first.
+    /// Counts a bad router, and keeps its details if it is among the first `MAX_REPORTED`.
     fn report(&mut self, router: &str, error: RouterError) {
         self.parsed.bad_count += 1;
         if self.parsed.bad_routers.len() < MAX_REPORTED {
@@ -213,7 +204,7 @@ impl RouterCollector<'_> {
     }
 }
 
-/// Takes the routers of a YAML document.
+/// Collects the routers of a YAML document.
 fn read_yaml(
     document: &YamlDocument<'_>,
     reader: &mut RouterCollector<'_>,
@@ -251,7 +242,7 @@ fn read_yaml(
     Ok(())
 }
 
-/// Takes the routers of a TOML text.
+/// Parses a TOML text and collects its routers.
 fn read_toml(text: &str, reader: &mut RouterCollector<'_>) -> Result<(), TraefikFileError> {
     let root: toml::Table = text.parse().map_err(|error: toml::de::Error| {
         let start = error.span().map_or(0, |span| span.start);
@@ -295,7 +286,7 @@ fn is_routers_key(key: &str) -> bool {
     last.is_some_and(|last| last.eq_ignore_ascii_case("routers"))
 }
 
-/// The value of a key, whatever its case: Traefik has it so.
+/// Looks up a key without regard to case, as Traefik does.
 fn get_ignore_case<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Value> {
     table
         .iter()
@@ -303,8 +294,8 @@ fn get_ignore_case<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Va
         .map(|(_, value)| value)
 }
 
-/// A text without the lines that hold nothing but gaps: such as a block that is
-/// left out because its condition is not known. The text around them counts.
+/// Blanks the lines that contain only gap markers, such as a block whose condition could not be
+/// evaluated, so that the surrounding text still parses.
 fn without_lone_gaps(text: &str) -> Cow<'_, str> {
     if !text.contains(is_marker) {
         return text.into();
@@ -316,7 +307,7 @@ fn without_lone_gaps(text: &str) -> Cow<'_, str> {
         .collect()
 }
 
-/// The line that an octet is in; the first line is 1.
+/// Returns the line number, starting at 1, of a byte offset.
 fn line_at(text: &[u8], octet: usize) -> usize {
     1 + text
         .iter()
@@ -325,18 +316,18 @@ fn line_at(text: &[u8], octet: usize) -> usize {
         .count()
 }
 
-/// The beginning of a text.
+/// Truncates `text` to `MAX_EXCERPT_CHARS` characters.
 fn excerpt(text: &str) -> String {
     text.chars().take(MAX_EXCERPT_CHARS).collect()
 }
 
-/// Where routers are that know names.
+/// The top-level sections whose routers have host names.
 const SECTIONS: [&str; 2] = ["http", "tcp"];
 
-/// Bad routers that are reported one by one.
+/// The maximum number of bad routers that are reported individually.
 pub(crate) const MAX_REPORTED: usize = 10;
 
-/// Characters of a text that are shown.
+/// The maximum number of characters of a name that a message quotes.
 const MAX_EXCERPT_CHARS: usize = 48;
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! The task of one `traefik-externals` directive: follows the files, sends
-//! the names that they hold.
+//! The task of one `traefik-externals` directive, which monitors its files and sends their names to
+//! the table.
 //!
-//! There are two things to follow, the directory and the files of variables. A
-//! change of the variables makes every file be read anew.
+//! It monitors both the directory and the env files. When the variables change, every Traefik file
+//! is read again.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -43,37 +43,28 @@ use crate::sink::FileTaskHandle;
 use crate::stopped::FileTaskError;
 use crate::target::MonitorConfig;
 
-/// Keeps the rows of one `traefik-externals` directive true to its files.
+/// A task that keeps the rows of one `traefik-externals` directive in sync with its files.
 #[derive(Debug)]
 pub struct TraefikTask {
-    /// What the directive asks for.
     config: TraefikConfig,
-    /// Looks at the directory.
+    /// The monitor of the directory.
     monitor: FileMonitor,
-    /// The variables of templates.
     environment: TemplateEnvironment,
-    /// The addresses that the rows in effect have.
+    /// The addresses in the rows that were last sent.
     host_ips: Vec<IpAddr>,
-    /// The names in effect.
     names: NameIndex,
-    /// The problems of the content of the files.
     report: TraefikReporter,
-    /// The part in the gauges.
     gauges: TraefikGauges,
-    /// Where the figures go.
     metrics: TraefikMetrics,
-    /// Where the rows go.
     sink: BatchSink,
 }
 
-// === impl TraefikTask ===
-
 impl TraefikTask {
-    /// Starts the task. The first batch comes as soon as the files are read and
-    /// holds the rows of all of them; later ones hold the files that changed.
+    /// Starts the task. The first batch is sent as soon as the files are read and contains the rows
+    /// of all of them; later batches contain only changed files.
     ///
-    /// The task ends when it is cancelled or nobody takes its batches. It does
-    /// not withdraw its rows then: whoever ends it knows what follows.
+    /// The task ends when it is cancelled or the receiver of `changes` is closed. It does not
+    /// withdraw its rows then; that is left to the caller.
     ///
     /// # Panics
     ///
@@ -107,7 +98,7 @@ impl TraefikTask {
         handle
     }
 
-    /// Runs until something stops it.
+    /// Scans the files repeatedly and follows address changes. Returns the reason for stopping.
     async fn run(mut self) -> FileTaskError {
         let target = self.monitor.target();
         loop {
@@ -131,7 +122,7 @@ impl TraefikTask {
         }
     }
 
-    /// Looks at the files, and sends what changed.
+    /// Scans the files once and sends the changes.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
         if self.environment.scan().await? {
             self.monitor.forget();
@@ -160,7 +151,8 @@ impl TraefikTask {
         Ok(())
     }
 
-    /// Whether no row is missing for want of a file, of variables or of an address.
+    /// Returns whether the rows are complete: all files and env files are read, and an address is
+    /// known if one is needed.
     fn has_all(&self) -> bool {
         self.monitor.has_read_all()
             && self.environment.has_read_all()
@@ -169,7 +161,7 @@ impl TraefikTask {
                 || self.names.name_count() == 0)
     }
 
-    /// The changes that follow from a look.
+    /// Converts the result of a scan to table changes, and updates metrics and problems.
     fn process_scan(
         &mut self,
         scan: ScanResult<Result<ParsedRouters, TraefikFileError>>,
@@ -210,7 +202,7 @@ impl TraefikTask {
         changes
     }
 
-    /// Takes what a file says; the change that follows, if any.
+    /// Updates the index from a parsed file. Returns a change if its names differ.
     fn update_file(&mut self, path: Arc<str>, parsed: ParsedRouters) -> Option<SourceChange> {
         self.report.parsed(&path, &parsed);
         let update = self
@@ -222,7 +214,7 @@ impl TraefikTask {
         Some(self.change(path, &names))
     }
 
-    /// A change to a file's names.
+    /// Builds the change that sets the rows of a file to `names` with the current addresses.
     fn change(&self, path: Arc<str>, names: &[Name]) -> SourceChange {
         let host_ips = &self.host_ips;
         let mut rows = Vec::with_capacity(names.len() * host_ips.len());
@@ -244,14 +236,14 @@ impl TraefikTask {
     }
 }
 
-/// Waits until names point elsewhere; for ever if they never will.
+/// Waits until the host's addresses change, or forever if their sender is dropped.
 async fn wait_for_address_change(host_ips: &mut watch::Receiver<Vec<IpAddr>>) {
     if host_ips.changed().await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
-/// The directory of a directive.
+/// Describes the directory to monitor for a directive.
 fn directory(config: &TraefikConfig) -> MonitorConfig {
     MonitorConfig {
         plugin: PLUGIN,
@@ -273,7 +265,7 @@ fn directory(config: &TraefikConfig) -> MonitorConfig {
     }
 }
 
-/// The files of variables of a directive.
+/// Describes the env files to monitor for a directive.
 fn env_files(config: &TraefikConfig) -> MonitorConfig {
     MonitorConfig {
         kind: "environment file",

@@ -1,4 +1,4 @@
-//! What a directive asks for.
+//! The configuration of a `file` or `auto` directive.
 
 use std::fmt;
 use std::path::Path;
@@ -13,35 +13,34 @@ use crate::paths::FileSelection;
 use crate::target::MonitorConfig;
 use crate::zones::MAX_FILES;
 
-/// The zone files of one directive.
+/// The configuration of the zone files of one `file` or `auto` directive.
 #[derive(Clone, Debug)]
 pub struct ZoneFileConfig {
-    /// The directive, for logs.
+    /// The name of the directive, for logs.
     pub plugin: &'static str,
-    /// The file or the directory.
+    /// The path of the zone file or of the directory.
     pub path: String,
-    /// Which zones are in it.
+    /// The rule that maps files to zones.
     pub naming: ZoneNaming,
-    /// How often to look even if no change is reported. `None` looks once.
+    /// The polling interval, which applies even without change notifications. With `None`, the
+    /// files are read only once.
     pub reload: Option<Duration>,
 }
 
-/// Which zones are in the files that a path stands for.
+/// The rule that determines which zones a zone file is loaded as.
 #[derive(Clone)]
 pub enum ZoneNaming {
-    /// The path is that of a file, which has these.
+    /// The path is a single file, which is loaded as each of these zones.
     Fixed(Vec<Name>),
-    /// The path is that of a directory. The name of a file tells its zone, if it has one.
+    /// The path is a directory, and the zone of each file is derived from its name.
     ByFile(Arc<ZoneForFileName>),
 }
 
-/// Tells the zone of a file by its name.
+/// A function that maps a file name to its zone, or to `None` if the file should be ignored.
 pub type ZoneForFileName = dyn Fn(&str) -> Option<Name> + Send + Sync;
 
-// === impl Config ===
-
 impl ZoneFileConfig {
-    /// What is followed.
+    /// Describes the files to monitor.
     pub(super) fn target(&self) -> MonitorConfig {
         MonitorConfig {
             plugin: self.plugin,
@@ -66,7 +65,7 @@ impl ZoneFileConfig {
         }
     }
 
-    /// The zones of a file that is followed. One that others include has none.
+    /// Returns the zones that a monitored file is loaded as. An included file has none.
     pub(super) fn zones_of(&self, file: &str) -> Vec<Name> {
         match &self.naming {
             ZoneNaming::Fixed(zones) if file == self.path => zones.clone(),
@@ -80,8 +79,6 @@ impl ZoneFileConfig {
         }
     }
 }
-
-// === impl Naming ===
 
 impl fmt::Debug for ZoneNaming {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

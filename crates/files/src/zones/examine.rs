@@ -1,4 +1,4 @@
-//! Reads zone files once, to tell what is wrong with them. Blocks.
+//! Reads zone files once to report their errors and warnings. Blocks.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,18 +11,18 @@ use crate::paths::PathListing;
 use crate::zones::ZoneFileConfig;
 use crate::zones::read::read;
 
-/// What is to be said about zone files.
+/// An error or warning from checking zone files.
 #[derive(Debug)]
 pub enum ZoneFileFinding {
-    /// A file that is not taken.
+    /// An error that causes a file to be rejected.
     Error(ParseError),
-    /// Something that is left out or changed.
+    /// A warning about a skipped or corrected record.
     Warning(ZoneWarning),
     /// A file or a directory that cannot be read.
     Unreadable(String),
 }
 
-/// Reads all zone files of a directive.
+/// Reads all zone files of a directive, and returns their errors and warnings.
 pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileFinding> {
     let target = config.target();
     let found = match paths::list(&config.path, &target.selection) {
@@ -65,8 +65,6 @@ pub fn examine(config: &ZoneFileConfig) -> Vec<ZoneFileFinding> {
     }
     findings
 }
-
-// === impl Finding ===
 
 impl fmt::Display for ZoneFileFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

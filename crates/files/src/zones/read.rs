@@ -11,17 +11,17 @@ use portolan_zone::ParseError;
 use portolan_zone::Zone;
 use portolan_zone::disk;
 
-/// What the files of a zone gave.
+/// The result of reading one zone from its files.
 #[derive(Debug)]
 pub(super) struct ZoneReadResult {
-    /// The zone and a digest of its content, or why there is none.
+    /// The zone and a digest of its content, or the parse error.
     pub(super) result: Result<(LoadedZone, u64), ParseError>,
-    /// The files that it is made of, or would be if they were there.
+    /// The main file and all files that it tried to include, even missing ones.
     pub(super) files: Vec<Arc<str>>,
 }
 
-/// Reads a zone; `None` if its file cannot be read. Files whose text is known are not
-/// read again.
+/// Reads a zone, or returns `None` if its main file cannot be read. Files in `texts` are not read
+/// from disk again.
 pub(super) fn read(
     apex: &Name,
     file: &Arc<str>,

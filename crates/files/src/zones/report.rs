@@ -1,4 +1,4 @@
-//! Reports the zones of a `file` or `auto` directive that are not served as their files say.
+//! Reports the zones of a `file` or `auto` directive that are not served as written in their files.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::problems::{
 use crate::state::PathError;
 use crate::target::MonitorConfig;
 
-/// The problems of the zones of one directive.
+/// The reporter of problems with the zones of one directive.
 #[derive(Debug)]
 pub(super) struct ZoneFileReporter {
     reporter: ProblemReporter,
@@ -28,8 +28,6 @@ pub(super) struct DuplicateZoneFile {
     pub(super) ignored: Arc<str>,
     pub(super) served: Arc<str>,
 }
-
-// === impl Report ===
 
 impl ZoneFileReporter {
     pub(super) fn new(target: Arc<MonitorConfig>) -> Self {
@@ -117,7 +115,7 @@ impl ZoneFileReporter {
         self.loaded(apex, &[]);
     }
 
-    /// Makes these the only files that are reported as duplicates.
+    /// Reports these files as duplicates, and clears the problem for all others.
     pub(super) fn duplicates(&self, duplicates: &[DuplicateZoneFile]) {
         let duplicates = duplicates.get(..MAX_PER_KIND).unwrap_or(duplicates);
         let is_duplicate = |file: &str| duplicates.iter().any(|it| *it.ignored == *file);

@@ -1,4 +1,4 @@
-//! The task that follows the zone files of one directive.
+//! The task that monitors the zone files of one directive.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -31,59 +31,52 @@ use crate::zones::report::ZoneFileReporter;
 use crate::zones::version::ZoneFileVersion;
 use crate::zones::version::ZoneReload;
 
-/// Keeps the zones of one directive true to their files.
+/// A task that keeps the zones of one directive in sync with their files.
 #[derive(Debug)]
 pub struct ZoneFileTask {
-    /// What the directive asks for.
     config: ZoneFileConfig,
-    /// Looks at the files.
     monitor: FileMonitor,
-    /// What is known of each zone, by its apex.
+    /// The state of each zone, by apex.
     zones: BTreeMap<Name, MonitoredZone>,
-    /// The zones that have changed, and wait for the writer of one of their other files.
+    /// The changed zones whose reload waits until another of their files is fully written.
     deferred: BTreeSet<Name>,
-    /// The problems of the zones.
     report: ZoneFileReporter,
-    /// Where the zones go.
+    /// Publishes the zones that are currently served.
     zones_tx: watch::Sender<ZoneMap>,
 }
 
-/// A zone whose files are followed.
+/// The files, the served version and the current error of one zone.
 #[derive(Debug)]
 struct MonitoredZone {
-    /// Its own file.
+    /// The main zone file.
     file: Arc<str>,
-    /// All files that it depends on.
+    /// All files that the zone depends on.
     files: BTreeSet<Arc<str>>,
-    /// What is served, if its file could ever be read.
+    /// The served version, or `None` if the zone has never been loaded.
     served: Option<ServedZone>,
-    /// The error that its files have now.
+    /// The parse error in the current files, if any.
     error: Option<ParseError>,
 }
 
-/// A zone that is served.
+/// The version of a zone that is currently served from its files.
 #[derive(Debug)]
 struct ServedZone {
-    /// The zone.
     zone: Arc<Zone>,
-    /// Its version.
     version: ZoneFileVersion,
-    /// The serial in its file.
+    /// The serial in the zone's file, which may be lower than the served one.
     file_serial: u32,
 }
 
-// === impl ZoneTask ===
-
 impl ZoneFileTask {
-    /// Reads the files and follows them from then on. Files that are not there do not
-    /// hold it up; their zones are absent until they are.
+    /// Reads the files and starts a task that monitors them. Missing files do not delay the start;
+    /// their zones are unavailable until the files appear.
     ///
     /// The task ends when it is cancelled.
     ///
     /// # Errors
     ///
-    /// There is a mistake in the file that the directive names. One in a directory costs
-    /// its own zone only.
+    /// Fails if the directive names a single file and that file has an error. In a directory, an
+    /// error affects only its own zone.
     pub async fn start(
         config: ZoneFileConfig,
         tracker: &TaskTracker,
@@ -116,7 +109,7 @@ impl ZoneFileTask {
         Ok(zones)
     }
 
-    /// Runs until something stops it.
+    /// Scans the files whenever they may have changed, until an internal error occurs.
     async fn run(mut self) {
         let target = self.monitor.target();
         loop {
@@ -130,7 +123,7 @@ impl ZoneFileTask {
         }
     }
 
-    /// Looks at the files, and publishes what has changed.
+    /// Scans the files once, and publishes the zones if any have changed.
     async fn scan_and_publish(&mut self) -> Result<(), FileTaskError> {
         let scan = self.monitor.scan(|_, text| text.to_vec()).await?;
         let changed = scan.loads.into_iter();
@@ -179,8 +172,9 @@ impl ZoneFileTask {
         Ok(())
     }
 
-    /// Reports the faults of the paths that zones depend on. A directory may contain other
-    /// files, and a file that is no longer included is still followed.
+    /// Reports the errors of the paths that zones depend on. Other errors are irrelevant: a
+    /// directory may contain other files, and files stay monitored after their `$INCLUDE` is
+    /// removed.
     fn report_paths(&self) {
         let path_errors = self.monitor.errors();
         let path = &*self.config.path;
@@ -213,11 +207,12 @@ impl ZoneFileTask {
         **path == *self.config.path
             || !self.config.zones_of(path).is_empty()
             || self.zones.values().any(includes)
-            // A subdirectory may contain zone files, but that of fsck never does.
+            // A subdirectory may contain zone files, except for fsck's `lost+found`.
             || self.monitor.is_directory(path) && !path.ends_with("/lost+found")
     }
 
-    /// The file of each zone: of several the first by name.
+    /// Maps each zone to its file. If several files have the same zone, the first by name is used
+    /// and the others are reported.
     fn files(&self) -> BTreeMap<Name, Arc<str>> {
         let (mut files, mut duplicates) = (BTreeMap::new(), Vec::new());
         for file in self.monitor.in_order() {
@@ -239,7 +234,7 @@ impl ZoneFileTask {
         files
     }
 
-    /// Takes what was read.
+    /// Updates the state of a zone from the result of reading its files.
     fn apply_reading(&mut self, apex: Name, file: Arc<str>, reading: ZoneReadResult) {
         let ZoneReadResult { result, files } = reading;
         for file in files.iter().skip(1) {
@@ -264,7 +259,7 @@ impl ZoneFileTask {
                 zone.serve(plugin, &apex, loaded, digest);
             }
             Err(error) => {
-                // What it was made of may change back.
+                // Keep the previous files too, because a change to any of them may fix the error.
                 zone.files.extend(files);
                 self.report.broken(&apex, &error, zone.served.is_some());
                 zone.error = Some(error);
@@ -272,7 +267,7 @@ impl ZoneFileTask {
         }
     }
 
-    /// Hands the zones on.
+    /// Sends the current zones to the subscribers.
     fn publish(&self) {
         let mut zones = ZoneMap::default();
         if let ZoneNaming::Fixed(apexes) = &self.config.naming {
@@ -295,10 +290,8 @@ impl ZoneFileTask {
     }
 }
 
-// === impl Followed ===
-
 impl MonitoredZone {
-    /// Serves what its files say now.
+    /// Serves a newly loaded version unless it is unchanged, raising its serial if necessary.
     fn serve(&mut self, plugin: &'static str, apex: &Name, loaded: LoadedZone, digest: u64) {
         let file_serial = loaded.zone.soa().serial;
         if let Some(served) = &mut self.served {

@@ -1,35 +1,30 @@
-//! Which version of a zone is served after its files have changed. Knows no disk.
+//! Decides which serial a zone is served with after its files have changed. No I/O happens here.
 
 use portolan_proto::Rtype;
 use portolan_zone::SerialState;
 use portolan_zone::Zone;
 use portolan_zone::is_newer;
 
-/// The version of a zone that is served.
+/// The content digest and serial of a served zone.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ZoneFileVersion {
-    /// Digest of its content.
     digest: u64,
-    /// Its serial.
     serials: SerialState,
 }
 
-/// What another content of the files leads to.
+/// The effect of reloading a zone's files on the served version.
 #[derive(Debug)]
 pub(super) enum ZoneReload {
-    /// Nothing: the zone is the same.
+    /// The zone is unchanged.
     Unchanged,
     /// The zone is served with the serial of its file.
     Accepted(Zone),
-    /// The zone is served with a serial above the last one, which that of its file is
-    /// not.
+    /// The serial in the file has not increased, so the zone is served with a higher one.
     Raised(Zone),
 }
 
-// === impl Version ===
-
 impl ZoneFileVersion {
-    /// The first version of a zone, which has a digest.
+    /// Creates the initial version of a zone whose content has `digest`.
     pub(super) fn first(zone: &Zone, digest: u64) -> Self {
         Self {
             digest,
@@ -37,11 +32,11 @@ impl ZoneFileVersion {
         }
     }
 
-    /// Takes what the files say now.
+    /// Compares a reloaded zone with the served version, and decides its serial.
     pub(super) fn change(&mut self, zone: Zone, digest: u64) -> ZoneReload {
         let (served, written) = (self.serials.serial(), zone.soa().serial);
         let is_same = std::mem::replace(&mut self.digest, digest) == digest;
-        // Another serial would not be covered by the signature of the SOA.
+        // Changing the serial would invalidate the signature of the SOA.
         let is_signed = zone.rrset(zone.apex(), Rtype::RRSIG).is_some();
         if is_same && (served == written || !is_signed && !is_newer(written, served)) {
             return ZoneReload::Unchanged;
@@ -65,7 +60,7 @@ mod tests {
 
     use super::*;
 
-    /// A zone with a serial and an address, and its digest.
+    /// Builds a zone with the given serial and address, and returns it with its digest.
     fn zone(serial: u32, address: u8, more: &str) -> (Zone, u64) {
         let text =
             format!("$TTL 9\n@ SOA a b {serial} 2 3 4 5\n@ NS a\na A 192.0.2.{address}\n{more}");
@@ -79,7 +74,8 @@ mod tests {
         (loaded.zone, digest)
     }
 
-    /// What each change leads to, as the serial that is served and how it came about.
+    /// Applies each pair of serial and address, and returns the served serial and the kind of each
+    /// result.
     fn changes(first: (u32, u8), then: &[(u32, u8)], more: &str) -> Vec<(u32, &'static str)> {
         let (first, digest) = zone(first.0, first.1, more);
         let mut version = ZoneFileVersion::first(&first, digest);

@@ -1,4 +1,4 @@
-//! One object over time.
+//! The state of one object over time.
 
 use std::sync::Arc;
 
@@ -13,36 +13,34 @@ use crate::object::{KubeObject, ObjectKey, ObjectSpec};
 use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
 use crate::reader::MAX_NAMES;
 
-/// An object, and what it has come to.
+/// A Kubernetes object with its evaluated names and its hold and linger timers.
 pub(crate) struct InventoryEntry {
-    /// The object as the API server had it last.
+    /// The latest version of the object from the API server.
     listed: Arc<KubeObject>,
-    /// The object as it counts, perhaps with addresses that it has lost; none once it is gone.
+    /// The version that is evaluated, possibly with held addresses. `None` once a deleted object
+    /// has stopped lingering.
     pub(super) object: Option<Arc<KubeObject>>,
-    /// Until when it keeps those addresses.
+    /// The time until which lost addresses are held.
     held: Option<Instant>,
-    /// Until when it lingers, if it was deleted.
+    /// The time until which a deleted object lingers.
     lingers: Option<Instant>,
-    /// What it has come to.
+    /// The result of evaluating the object.
     pub(crate) outcome: ObjectRecords,
-    /// Its names for which another object comes first, sorted.
+    /// The names for which another object takes precedence, sorted.
     pub(super) hidden: Vec<Name>,
-    /// Whether it has changed since it was read.
+    /// Whether the object has changed since it was last evaluated.
     pub(super) needs_reading: bool,
-    /// Whether there is news of it.
+    /// Whether the entry has changes that have not been emitted yet.
     pub(super) is_dirty: bool,
-    /// Whether it has lost its addresses, and the log does not say so yet.
+    /// Whether the object has lost its addresses and that has not been logged yet.
     pub(crate) has_lost: bool,
-    /// Whether a loss of its addresses was ever reported.
+    /// Whether a loss of the object's addresses has ever been reported.
     pub(crate) was_lost: bool,
-    /// Whether the log has its mistake.
+    /// Whether the object's error has been logged.
     pub(crate) is_reported: bool,
 }
 
-// === impl Entry ===
-
 impl InventoryEntry {
-    /// An object that has not been read.
     pub(super) fn new(listed: Arc<KubeObject>) -> Self {
         Self {
             object: Some(Arc::clone(&listed)),
@@ -59,7 +57,6 @@ impl InventoryEntry {
         }
     }
 
-    /// Which object it is.
     pub(crate) fn key(&self) -> &ObjectKey {
         &self.listed.key
     }
@@ -71,12 +68,13 @@ impl InventoryEntry {
         self.was_lost && self.listed.status.is_empty() && (is_needed || is_gateway)
     }
 
-    /// Whether it has this very version of the object.
+    /// Returns whether `object` is the same allocation as the listed version.
     pub(super) fn is_same_version(&self, object: &Arc<KubeObject>) -> bool {
         Arc::ptr_eq(&self.listed, object)
     }
 
-    /// Takes the object as it is now.
+    /// Updates the entry with a new version of the object, holding its old addresses if it has lost
+    /// them.
     pub(super) fn replace(
         &mut self,
         listed: Arc<KubeObject>,
@@ -87,7 +85,7 @@ impl InventoryEntry {
         if self.is_same_version(&listed) && self.object.is_some() {
             return;
         }
-        // With another class or type, the old addresses are somebody else's.
+        // After a change of class or type, the old addresses belong to another controller.
         let had = |it: &Arc<KubeObject>| !it.status.is_empty() && it.class == listed.class;
         match self.object.take().filter(had) {
             Some(before) if listed.status.is_empty() && !config.address_hold.is_zero() => {
@@ -107,7 +105,8 @@ impl InventoryEntry {
         (self.listed, self.needs_reading) = (listed, true);
     }
 
-    /// Notes that the object is not listed. Pods that are gone do not linger.
+    /// Starts the linger period of an object that is not in the list. Endpoint slices do not
+    /// linger.
     pub(super) fn delete(&mut self, config: &KubernetesConfig, now: Instant) {
         if self.object.is_some() && self.lingers.is_none() {
             self.lingers = Some(match self.key().kind {
@@ -117,7 +116,7 @@ impl InventoryEntry {
         }
     }
 
-    /// Ends what was kept until now.
+    /// Ends the hold and linger periods that have run out.
     pub(super) fn expire(&mut self, now: Instant) {
         if self.lingers.take_if(|until| *until <= now).is_some() {
             (self.object, self.held, self.needs_reading) = (None, None, true);
@@ -127,16 +126,17 @@ impl InventoryEntry {
         }
     }
 
-    /// When something ends that is kept.
+    /// Returns the earliest end of the hold or linger period.
     pub(super) fn due(&self) -> Option<Instant> {
         self.held.into_iter().chain(self.lingers).min()
     }
 
-    /// Adds the names that it had to a reading that lacks the objects of a kind.
+    /// Adds the object's previous names to a result that was computed while a required kind was not
+    /// listed yet.
     pub(super) fn keep_names(&self, read: &mut ObjectRecords) {
         for desired in &self.outcome.names {
             match read.names.binary_search_by(|it| it.name.cmp(&desired.name)) {
-                // Without its pods or Nodes, a Service was read with the default target.
+                // Without its pods or Nodes, a Service was evaluated with the default target.
                 Ok(index) if self.key().kind == ResourceKind::Service => {
                     read.names[index].clone_from(desired)
                 }
@@ -149,13 +149,13 @@ impl InventoryEntry {
         read.drop_needless_omissions();
     }
 
-    /// Takes what it was read as.
+    /// Stores the result of evaluating the object.
     pub(super) fn set(&mut self, outcome: ObjectRecords) {
         self.is_dirty |= outcome != self.outcome;
         (self.outcome, self.needs_reading) = (outcome, false);
     }
 
-    /// Whether something is left out for a reason.
+    /// Returns whether the object has an omission with this reason.
     pub(super) fn has(&self, reason: OmissionReason) -> bool {
         match reason {
             OmissionReason::Hidden => !self.hidden.is_empty(),
@@ -163,13 +163,13 @@ impl InventoryEntry {
         }
     }
 
-    /// How many names it gives records.
+    /// Returns the number of names for which the object provides records.
     pub(super) fn name_count(&self) -> usize {
         let others = self.outcome.records.chunk_by(|a, b| a.owner == b.owner);
         self.visible_names().count() + others.filter(|it| !self.has_name(&it[0].owner)).count()
     }
 
-    /// Its rows in the table.
+    /// Returns the object's rows for the record table.
     pub(crate) fn rows(&self) -> Vec<RecordRow> {
         let mut rows = Vec::with_capacity(self.outcome.names.len());
         for DesiredRecord {
@@ -192,7 +192,8 @@ impl InventoryEntry {
         rows
     }
 
-    /// What publishers are told. With `has_grace`, names without an address stay as they are.
+    /// Returns the object's desired records for publishers. With `has_grace`, names without an
+    /// address are left unchanged.
     pub(crate) fn desired_records(
         &self,
         config: &KubernetesConfig,
@@ -201,8 +202,8 @@ impl InventoryEntry {
         if self.outcome.is_withheld {
             return Vec::new();
         }
-        // Each publisher lets addresses win among the wishes that are for it, and chooses the
-        // TTLs of `names all`.
+        // Each publisher prefers addresses among its own desired records, and chooses the TTLs for
+        // `names all`.
         let (mut records, precedence) = match config.publish_only {
             true => (self.outcome.names.clone(), Precedence::Labelled),
             false => (
@@ -231,7 +232,7 @@ impl InventoryEntry {
         records
     }
 
-    /// Why it gives a name no answer, if it has the name.
+    /// Returns the reason why the object provides no answer for `name`, if it mentions that name.
     pub(crate) fn omission_for(
         &self,
         name: &Name,
@@ -278,15 +279,15 @@ impl InventoryEntry {
             })
     }
 
-    /// Until when it keeps addresses that it has lost, if one of them is among `values`.
+    /// Returns the end of the hold period, if one of the held addresses is in `values`.
     pub(crate) fn holds(&self, values: &[String]) -> Option<Instant> {
         let kept = &self.object.as_ref()?.status;
         let is_kept = |value: &String| kept.iter().any(|it| it.eq_ignore_ascii_case(value));
         self.held.filter(|_| values.iter().any(is_kept))
     }
 
-    /// Why a Service that is for the cluster alone lacks the name `NAME.NAMESPACE.ZONE`. Most
-    /// Services are such, so this is not kept with their outcome.
+    /// Explains why a cluster-internal Service lacks the name `NAME.NAMESPACE.ZONE`. Most Services
+    /// are internal, so this is computed on demand instead of stored.
     fn unexposed(&self, name: &Name, config: &KubernetesConfig) -> Option<ObjectOmission> {
         let object = self.object.as_ref()?;
         let ObjectSpec::Service(service) = &object.spec else {
@@ -310,7 +311,7 @@ impl InventoryEntry {
         })
     }
 
-    /// Whether it has addresses or an alias for a name.
+    /// Returns whether the object has addresses or an alias for `name`.
     fn has_name(&self, name: &Name) -> bool {
         self.outcome
             .names
@@ -318,7 +319,7 @@ impl InventoryEntry {
             .is_ok()
     }
 
-    /// Its names that are not hidden.
+    /// Returns the object's names that are not hidden by another object.
     fn visible_names(&self) -> impl Iterator<Item = &DesiredRecord> {
         self.outcome
             .names

@@ -1,4 +1,5 @@
-//! Events in any order beside one list, and what is kept over time.
+//! Tests that any sequence of events gives the same result as one list, and tests of the hold and
+//! linger timers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -130,23 +131,21 @@ fn a_repeated_error_and_an_ignored_annotation_are_explained() {
     }
 }
 
-/// An inventory, and all that it has told.
+/// An inventory with a simulated clock, and everything that it has emitted.
 struct InventoryFixture {
-    /// The inventory.
     inventory: ObjectInventory,
-    /// What the API server has.
+    /// The objects on the simulated API server.
     objects: ObjectSet,
-    /// The kinds that were listed.
+    /// The bit set of the kinds that have been listed.
     known: u16,
-    /// The time.
     now: Instant,
-    /// Rows and wishes by object.
+    /// The emitted rows and desired records of each object.
     emitted: BTreeMap<String, (Vec<RecordRow>, Vec<DesiredRecord>)>,
-    /// Records of other types.
+    /// The emitted zone records.
     records: ZoneRecords,
 }
 
-/// The kinds that are made up; the first six give names.
+/// The kinds of generated objects. The first six produce names.
 const KINDS: [ResourceKind; 8] = [
     ResourceKind::HttpRoute,
     ResourceKind::Ingress,
@@ -159,7 +158,6 @@ const KINDS: [ResourceKind; 8] = [
 ];
 
 impl InventoryFixture {
-    /// Has no object.
     fn new(publish_only: bool) -> Self {
         let config = KubernetesConfig {
             zones: vec!["example.org".parse().unwrap()],
@@ -180,7 +178,7 @@ impl InventoryFixture {
         }
     }
 
-    /// Has read one object.
+    /// Creates a fixture that has evaluated one object.
     fn with(publish_only: bool, kind: ResourceKind, json: &Value) -> Self {
         let mut fixture = Self::new(publish_only);
         fixture.objects.put(Arc::new(KubeObject::read(kind, json)));
@@ -188,7 +186,7 @@ impl InventoryFixture {
         fixture
     }
 
-    /// Updates the inventory some seconds later.
+    /// Advances the clock by `seconds` and updates the inventory.
     fn after(&mut self, seconds: u64) {
         self.now += Duration::from_secs(seconds);
         self.inventory.update(
@@ -212,7 +210,8 @@ impl InventoryFixture {
     }
 }
 
-/// One of a few objects that share names and refer to each other. It has the fields of all kinds.
+/// Generates one of a few objects that share names and refer to each other. Its JSON has the fields
+/// of all kinds.
 fn generate_object(kind: ResourceKind, [name, host, target, sort, _]: [u8; 5]) -> Arc<KubeObject> {
     let pick = |choice: u8, texts: &[&str]| Value::from(texts[usize::from(choice) % texts.len()]);
     let parent =

@@ -1,4 +1,4 @@
-//! JSON to an object. A field of another type than the API gives it counts as missing.
+//! Converts JSON to a `KubeObject`. A field with an unexpected type is treated as missing.
 
 use portolan_text::LabelSelector;
 use serde_json::Value;
@@ -9,10 +9,7 @@ use super::{
 };
 use crate::kind::{GATEWAY_API, ResourceKind};
 
-// === impl Object ===
-
 impl KubeObject {
-    /// Reads an object of a kind.
     pub(crate) fn read(kind: ResourceKind, json: &Value) -> Self {
         let (metadata, spec, status) = (&json["metadata"], &json["spec"], &json["status"]);
         let namespace = text(metadata, "namespace");
@@ -136,7 +133,7 @@ fn section(reference: &Value) -> ListenerSelector {
     }
 }
 
-/// The Gateway or ListenerSet that an object of a namespace refers to.
+/// Parses a reference to a Gateway or ListenerSet. `namespace` is that of the referring object.
 fn reference(json: &Value, namespace: &str) -> Option<ObjectKey> {
     let kind = match (
         json["group"].as_str().unwrap_or(GATEWAY_API),
@@ -153,7 +150,6 @@ fn reference(json: &Value, namespace: &str) -> Option<ObjectKey> {
     })
 }
 
-/// Reads a listener.
 fn listener(json: &Value) -> GatewayListener {
     let allowed = &json["allowedRoutes"];
     let namespaces = &allowed["namespaces"];
@@ -164,7 +160,7 @@ fn listener(json: &Value) -> GatewayListener {
         port: json["port"].as_u64(),
         namespaces: match text(namespaces, "from") {
             "All" => AllowedNamespaces::All,
-            // Without a usable selector, only the verdict in the route's status counts.
+            // Without a usable selector, only the verdict in the route's status applies.
             "Selector" => selector(&namespaces["selector"])
                 .map_or(AllowedNamespaces::All, AllowedNamespaces::Selected),
             _ => AllowedNamespaces::Same,
@@ -203,7 +199,6 @@ fn record(json: &Value) -> DnsEndpointRecord {
     }
 }
 
-/// Reads an endpoint of a slice.
 fn endpoint(json: &Value) -> SliceEndpoint {
     SliceEndpoint {
         addresses: strings(json, "addresses"),
@@ -213,7 +208,6 @@ fn endpoint(json: &Value) -> SliceEndpoint {
     }
 }
 
-/// Reads labels or annotations.
 fn pairs(json: &Value) -> KeyValuePairs {
     let all = json.as_object().into_iter().flatten();
     KeyValuePairs(
@@ -222,22 +216,22 @@ fn pairs(json: &Value) -> KeyValuePairs {
     )
 }
 
-/// The text of a field.
+/// Returns the string value of a field, or an empty string.
 fn text<'j>(json: &'j Value, field: &str) -> &'j str {
     json[field].as_str().unwrap_or_default()
 }
 
-/// The elements of a field.
+/// Returns the elements of an array field, or none if it is not an array.
 fn list<'j>(json: &'j Value, field: &str) -> std::slice::Iter<'j, Value> {
     json[field].as_array().map_or(&[][..], Vec::as_slice).iter()
 }
 
-/// The texts of a field that has one, or a list.
+/// Returns the strings of a field that is either a string or an array.
 fn strings(json: &Value, field: &str) -> StringList {
     texts(&mut list(json, field).chain([&json[field]]))
 }
 
-/// Those of some values that are texts and not empty.
+/// Collects the values that are non-empty strings.
 fn texts(values: &mut dyn Iterator<Item = &Value>) -> StringList {
     values
         .filter_map(Value::as_str)
@@ -246,5 +240,5 @@ fn texts(values: &mut dyn Iterator<Item = &Value>) -> StringList {
         .collect()
 }
 
-/// Most parents of a route: twice what the Gateway API allows.
+/// The maximum number of parents of a route, twice what the Gateway API allows.
 const MAX_PARENTS: usize = 64;

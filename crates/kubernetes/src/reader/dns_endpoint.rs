@@ -9,8 +9,6 @@ use crate::object::DnsEndpointRecord;
 use crate::outcome::OmissionReason;
 use crate::records::{ZoneRecord, rdata};
 
-// === impl Reading ===
-
 impl ObjectReader<'_> {
     /// Adds the records of a DNSEndpoint.
     pub(super) fn dns_endpoint(&mut self, records: &[DnsEndpointRecord]) {
@@ -63,7 +61,7 @@ impl ObjectReader<'_> {
         self.reject_value(OmissionReason::BadTarget, &record.rtype, message);
     }
 
-    /// Adds records that only a zone can hold.
+    /// Adds records of types that need a zone, such as TXT and MX.
     fn zone_records(&mut self, name: &Name, rtype: Rtype, targets: &[Box<str>]) {
         for text in targets {
             match rdata(rtype, text) {

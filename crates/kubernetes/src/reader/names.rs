@@ -1,4 +1,4 @@
-//! Texts of an object to names.
+//! Parses the host names in an object's fields and annotations.
 
 use portolan_proto::Name;
 
@@ -6,11 +6,9 @@ use super::{MAX_NAMES, ObjectReader};
 use crate::kind::ResourceKind;
 use crate::outcome::{ObjectOmission, OmissionReason};
 
-// === impl Reading ===
-
 impl ObjectReader<'_> {
-    /// The names of an Ingress or a route; the annotation `chooser` says from where. None if the
-    /// object leaves them open.
+    /// Returns the host names of an Ingress or a route, from the source that the annotation
+    /// `chooser` selects. Returns `None` if the object specifies none.
     pub(super) fn hosts(&mut self, chooser: &str) -> Option<Vec<Name>> {
         let object = self.object;
         let choice = match object.key.kind {
@@ -36,7 +34,7 @@ impl ObjectReader<'_> {
         (annotation.is_some() || !object.hosts.is_empty()).then_some(names)
     }
 
-    /// Notes the names of a `hostname` annotation that is not read, for whoever asks why.
+    /// Records an omission for the names of a `hostname` annotation that is ignored.
     fn omit_annotated(&mut self) {
         let list = self.object.annotations.external(self.config, "hostname");
         let names: Vec<Name> = items(list.unwrap_or_default())
@@ -52,7 +50,7 @@ impl ObjectReader<'_> {
         );
     }
 
-    /// The names of a Node, below each zone unless they are within one.
+    /// Returns the names of a Node. A name outside the zones is placed below each zone.
     pub(super) fn node_names(&mut self) -> Vec<Name> {
         let mut names = Vec::new();
         for host in &self.object.hosts {
@@ -65,7 +63,7 @@ impl ObjectReader<'_> {
         names
     }
 
-    /// The names in an annotation of external-dns.
+    /// Returns the names in the external-dns annotation `key`.
     pub(super) fn annotated(&mut self, key: &str) -> Vec<Name> {
         self.listed(
             self.object
@@ -75,7 +73,7 @@ impl ObjectReader<'_> {
         )
     }
 
-    /// The names of a list. A single label is relative to each zone.
+    /// Parses a comma-separated list of names. A single label is relative to each zone.
     pub(super) fn listed(&mut self, list: &str) -> Vec<Name> {
         let mut names = Vec::new();
         for item in items(list) {
@@ -91,7 +89,7 @@ impl ObjectReader<'_> {
         names
     }
 
-    /// Labels below each of some names.
+    /// Prepends `labels` to each of `parents`.
     pub(super) fn below(&mut self, labels: &str, parents: &[Name]) -> Vec<Name> {
         let name = |parent: &Name| match parent.is_root() {
             true => self.name(labels),
@@ -100,7 +98,7 @@ impl ObjectReader<'_> {
         parents.iter().filter_map(name).collect()
     }
 
-    /// The name that a text is. One that is none is noted.
+    /// Parses a host name, or records an omission if it is invalid.
     pub(super) fn name(&mut self, text: &str) -> Option<Name> {
         Name::from_host(text)
             .inspect_err(|error| {
@@ -114,7 +112,7 @@ impl ObjectReader<'_> {
     }
 }
 
-/// The items of a list, without spaces and a final dot.
+/// Splits a comma-separated list, trimming spaces and a final dot from each item.
 pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',')
         .map(str::trim)

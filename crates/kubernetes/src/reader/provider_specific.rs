@@ -7,8 +7,6 @@ use portolan_feed::{MAX_PROPERTIES, MAX_PROPERTY_LENGTH};
 use super::ObjectReader;
 use crate::outcome::OmissionReason;
 
-// === impl Reading ===
-
 impl ObjectReader<'_> {
     /// Turns each annotation `webhook-NAME` into the property `webhook/NAME`, as external-dns does.
     pub(super) fn read_webhook_annotations(&mut self) {
@@ -26,7 +24,7 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Gives the next names a property, unless that exceeds a limit.
+    /// Sets a property for the names that are added next, unless that exceeds a limit.
     pub(super) fn set_property(&mut self, name: &str, value: &str) {
         let known = self.template.provider_specific.as_deref();
         let is_full = known.is_some_and(|it| it.len() >= MAX_PROPERTIES && !it.contains_key(name));

@@ -1,4 +1,4 @@
-//! The names of a route: those that the listeners of its parents take.
+//! Derives the names of a route: those that the listeners of its parents accept.
 
 use portolan_proto::Name;
 
@@ -8,8 +8,6 @@ use crate::object::{
     AllowedNamespaces, GatewayListener, KubeObject, ObjectKey, ObjectSpec, RouteParent,
 };
 use crate::outcome::{ObjectOmission, OmissionReason};
-
-// === impl Reading ===
 
 impl<'a> ObjectReader<'a> {
     /// Adds the names of a route.
@@ -34,7 +32,7 @@ impl<'a> ObjectReader<'a> {
         }
     }
 
-    /// Adds the names that the route has through one parent.
+    /// Adds the names that the route gets through one parent.
     fn attach(
         &mut self,
         parent: &RouteParent,
@@ -122,7 +120,8 @@ impl<'a> ObjectReader<'a> {
         listeners
     }
 
-    /// A parent, its listeners and, of a ListenerSet, its Gateway.
+    /// Looks up a parent, and returns it with its listeners and, for a ListenerSet, the key of its
+    /// Gateway.
     fn parent(
         &self,
         key: &ObjectKey,
@@ -154,7 +153,7 @@ impl<'a> ObjectReader<'a> {
     }
 }
 
-/// Whether a listener of a parent takes a route.
+/// Returns whether a listener matches a route's parent reference, kind, protocol and namespace.
 fn listener_matches(listener: &GatewayListener, parent: &RouteParent, route: &ObjectKey) -> bool {
     parent.section.selects(listener)
         && (listener.kinds.is_empty() || listener.kinds.iter().any(|it| **it == *route.kind.name()))
@@ -163,7 +162,8 @@ fn listener_matches(listener: &GatewayListener, parent: &RouteParent, route: &Ob
             || parent.key.namespace == route.namespace)
 }
 
-/// The one of two names that the other covers. `*.x` covers every depth below `x`.
+/// Returns the more specific of two names if one covers the other. `*.x` covers every depth below
+/// `x`.
 fn narrower<'n>(one: &'n Name, other: &'n Name) -> Option<&'n Name> {
     let covers = |wide: &Name, name: &Name| {
         wide.is_wildcard()

@@ -1,4 +1,4 @@
-//! Which objects count.
+//! Applies a directive's filters to Kubernetes objects.
 
 use portolan_text::LabelSelector;
 
@@ -6,10 +6,10 @@ use crate::config::KubernetesConfig;
 use crate::kind::ResourceKind;
 use crate::object::KubeObject;
 
-/// What to do about an object that does not count.
+/// The remedy for an object that a filter excludes.
 pub(super) const REMEDY: &str = "Change the object, or the filters of k8s_gateway.";
 
-/// Why an object does not count, if it does not.
+/// Returns the reason why an object is excluded, or `None` if it is selected.
 pub(super) fn exclusion_reason(
     object: &KubeObject,
     config: &KubernetesConfig,
@@ -51,7 +51,8 @@ pub(super) fn exclusion_reason(
     })
 }
 
-/// Why routes do not count through a Gateway, if they do not.
+/// Returns the reason why a Gateway, and thereby its routes, are excluded, or `None` if it is
+/// selected.
 pub(super) fn gateway_exclusion_reason(
     gateway: &KubeObject,
     config: &KubernetesConfig,
@@ -71,7 +72,7 @@ pub(super) fn gateway_exclusion_reason(
         .then_some("\"gatewayClasses\" excludes the Gateway")
 }
 
-/// Whether an object is of one of the classes, if there are any.
+/// Returns whether an object has one of `classes`. An empty list matches every object.
 fn has_class(object: &KubeObject, classes: &[impl AsRef<str>]) -> bool {
     classes.is_empty() || classes.iter().any(|class| *class.as_ref() == *object.class)
 }

@@ -1,4 +1,4 @@
-//! The names of a Service.
+//! Derives the names of a Service.
 
 use portolan_proto::Name;
 
@@ -6,8 +6,6 @@ use super::ObjectReader;
 use crate::kind::ResourceKind;
 use crate::object::{KubeObject, ObjectSpec, ServiceSpec, SliceEndpoint};
 use crate::outcome::{ObjectOmission, OmissionReason};
-
-// === impl Reading ===
 
 impl<'a> ObjectReader<'a> {
     /// Adds the names of a Service.
@@ -57,7 +55,7 @@ impl<'a> ObjectReader<'a> {
         }
     }
 
-    /// Adds the name that NS records point to, whatever annotations and filters say.
+    /// Adds the name that NS records point to, regardless of annotations and filters.
     pub(super) fn name_server(&mut self) {
         if let ObjectSpec::Service(service) = &self.object.spec
             && !self.config.publish_only
@@ -68,7 +66,8 @@ impl<'a> ObjectReader<'a> {
         }
     }
 
-    /// Points names to the pods, and gives each pod with a host name a name below them.
+    /// Points `names` to the addresses of the Service's pods, and adds a subdomain for each pod
+    /// that has a host name.
     fn pods(&mut self, service: &ServiceSpec, names: &[Name]) {
         if let Some(text) = self
             .object
@@ -99,7 +98,7 @@ impl<'a> ObjectReader<'a> {
         }
     }
 
-    /// The addresses of the Nodes that have the port of the Service.
+    /// Returns the addresses of the Nodes on which the Service's node port is reachable.
     fn nodes(&mut self, service: &ServiceSpec) -> Vec<Box<str>> {
         self.outcome.needs |= ResourceKind::Node.bit();
         let local = service.is_local.then(|| self.endpoints(service));
@@ -122,7 +121,7 @@ impl<'a> ObjectReader<'a> {
         }
     }
 
-    /// The endpoints of the Service that count.
+    /// Returns the Service's ready endpoints, or all of them with `publishNotReadyAddresses`.
     fn endpoints(&mut self, service: &ServiceSpec) -> Vec<&'a SliceEndpoint> {
         self.outcome.needs |= ResourceKind::EndpointSlice.bit();
         let (key, mut found) = (&self.object.key, Vec::new());
@@ -144,12 +143,12 @@ impl<'a> ObjectReader<'a> {
     }
 }
 
-/// `NAME.NAMESPACE`.
+/// Returns the object's relative name, `NAME.NAMESPACE`.
 fn relative_name(object: &KubeObject) -> String {
     format!("{}.{}", object.key.name, object.key.namespace)
 }
 
-/// Where a Service is reached from outside.
+/// Returns the addresses at which a Service is reachable from outside the cluster.
 fn addresses<'o>(object: &'o KubeObject, service: &'o ServiceSpec) -> &'o [Box<str>] {
     match service.external.is_empty() && *object.class == *"LoadBalancer" {
         true => &object.status,

@@ -1,4 +1,4 @@
-//! Where the names of an object point.
+//! Determines the targets of an object's names.
 
 use portolan_proto::{Name, Rdata};
 use portolan_target::{AddressTarget, alias};
@@ -9,25 +9,22 @@ use crate::kind::ResourceKind;
 use crate::object::KubeObject;
 use crate::outcome::{ObjectOmission, OmissionReason};
 
-/// Where names point.
+/// The addresses and aliases that a group of names resolves to.
 #[derive(Default)]
 pub(super) struct ResolvedTargets {
-    /// Addresses and aliases.
     pub(super) data: Vec<Rdata>,
-    /// Whether the names exist even without data, and publishers leave them as they are.
+    /// Whether the names exist even without data, in which case publishers leave them unchanged.
     pub(super) are_awaited: bool,
-    /// Whether they are `wan`, of which one family may not be known.
+    /// Whether the target is `wan`, for which one address family may be unknown.
     pub(super) are_both_families: bool,
 }
 
-/// Most targets that are read of one list.
+/// The maximum number of targets read from one list.
 const MAX_TARGETS: usize = 1_024;
 
-// === impl Reading ===
-
 impl ObjectReader<'_> {
-    /// Adds names. They point to the `target` annotation of the first of the `annotated` objects
-    /// that has one, else to `status`, else to the directive's `target`.
+    /// Adds `names` with their targets. These come from the first of the `annotated` objects that
+    /// has a `target` annotation, else from `status`, else from the directive's `target`.
     pub(super) fn add_with_targets(
         &mut self,
         names: &[Name],
@@ -54,7 +51,7 @@ impl ObjectReader<'_> {
         self.add(names, &targets);
     }
 
-    /// The `target` annotation of an object, where it counts.
+    /// Returns the `target` annotation of an object. It is used only with `publish_only`.
     pub(super) fn target_annotation<'o>(&self, object: &'o KubeObject) -> Option<&'o str> {
         object
             .annotations
@@ -62,7 +59,7 @@ impl ObjectReader<'_> {
             .filter(|_| self.config.publish_only)
     }
 
-    /// The targets that texts are. Those that are none are noted.
+    /// Parses addresses and host names as targets, and records an omission for each invalid one.
     pub(super) fn targets(&mut self, texts: &mut dyn Iterator<Item = &str>) -> ResolvedTargets {
         let mut targets = ResolvedTargets::default();
         for text in texts.take(MAX_TARGETS) {
@@ -71,7 +68,7 @@ impl ObjectReader<'_> {
             } else if let Some(name) = alias(text) {
                 targets.data.push(Rdata::Cname(name));
             } else {
-                // A typing error deletes no published record.
+                // A typo must not delete a published record.
                 targets.are_awaited |= self.config.publish_only;
                 self.reject_value(
                     OmissionReason::BadTarget,
@@ -83,7 +80,7 @@ impl ObjectReader<'_> {
         targets
     }
 
-    /// Adds the addresses that a target stands for now.
+    /// Adds the current addresses of `target`.
     fn resolve(&self, target: AddressTarget, targets: &mut ResolvedTargets) {
         targets
             .data
@@ -93,7 +90,7 @@ impl ObjectReader<'_> {
     }
 }
 
-/// Says that an object has nothing to point to.
+/// Returns the omission for an object that has no address.
 pub(super) fn no_address(object: &KubeObject) -> ObjectOmission {
     let (why, remedy) = match object.key.kind {
         ResourceKind::Ingress => (

@@ -13,8 +13,6 @@ use crate::inventory::InventoryEntry;
 use crate::problems;
 use crate::watcher::WatcherState;
 
-// === impl Task ===
-
 impl KubernetesTask {
     /// Reports the kinds that this directive needs and cannot list.
     ///
@@ -49,7 +47,7 @@ impl KubernetesTask {
     }
 }
 
-/// Reports what is left out of an object that has changed.
+/// Reports the lost addresses and omissions of an object that has changed.
 pub(super) fn report_object(
     reporter: &ProblemReporter,
     handle: &KubernetesHandle,

@@ -1,4 +1,4 @@
-//! How watchers stand, and what the log and the metrics say of them together.
+//! The connection states of watchers, and the logs and metrics that summarize them per client.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -13,40 +13,36 @@ use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
 use crate::problems;
 
-/// How a watcher stands.
+/// The connection state of a watcher.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) enum WatcherState {
-    /// Its first attempt is under way.
+    /// The first attempt is in progress.
     #[default]
     Starting,
-    /// Its watch stands.
+    /// The watch is connected.
     Watching,
-    /// Its kind is not installed.
+    /// The kind is not installed.
     Absent,
-    /// It may not list or watch its kind.
+    /// Listing or watching the kind is forbidden.
     Forbidden,
-    /// Its requests fail: the error, and what may help.
+    /// Requests fail. Contains the error message and a hint.
     Unreachable(String, &'static str),
 }
 
-/// What the watchers of one client share.
+/// The API client, metrics and connection status that the watchers of one client share.
 pub(crate) struct WatcherContext {
-    /// The server.
     pub(crate) api: ApiServerClient,
-    /// What is counted.
     pub(crate) families: Arc<KubernetesMetrics>,
-    /// Tells that a listing has changed.
+    /// Signals that the snapshot of some watcher has changed.
     pub(crate) changed: watch::Sender<()>,
-    /// How many are away, and whether the log said last that the server is reached.
+    /// The number of watchers whose requests fail, and whether the API server was last logged as
+    /// reachable.
     reachability: Mutex<(i32, Option<bool>)>,
     /// Reports that requests fail.
     reporter: ProblemReporter,
 }
 
-// === impl Shared ===
-
 impl WatcherContext {
-    /// Has no watcher yet.
     pub(crate) fn new(api: ApiServerClient, families: Arc<KubernetesMetrics>) -> Self {
         Self {
             api,
@@ -57,19 +53,19 @@ impl WatcherContext {
         }
     }
 
-    /// The name of the cluster.
     pub(crate) fn cluster(&self) -> &Arc<str> {
         &self.api.access.cluster
     }
 
-    /// Counts one for a kind.
+    /// Increments a counter for this cluster and `kind`.
     pub(super) fn increment(&self, family: &IntCounterVec, kind: ResourceKind, label: &str) {
         family
             .with_label_values(&[&**self.cluster(), kind.name(), label])
             .inc();
     }
 
-    /// Notes that a watcher goes from one state to another. One that is not there is absent.
+    /// Updates metrics, logs and problems for a watcher's change of state. `Absent` also represents
+    /// a watcher that does not exist.
     pub(super) fn record_transition(
         &self,
         kind: ResourceKind,

@@ -1,4 +1,4 @@
-//! Marks that external-dns has encrypted.
+//! Decryption of the ownership records that external-dns encrypts.
 
 use std::fmt;
 use std::io::Read as _;
@@ -13,30 +13,28 @@ use ring::aead::NONCE_LEN;
 use ring::aead::Nonce;
 use ring::aead::UnboundKey;
 
-/// The key that external-dns encrypts its marks with.
+/// The AES key with which external-dns encrypts its ownership records.
 #[derive(Clone)]
 pub struct OwnershipKey(LessSafeKey);
 
-/// A text that is no such key.
+/// The error for input that is not a valid `OwnershipKey`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("an AES key must be 32 bytes long, either raw or encoded in base64")]
 pub struct OwnershipKeyError;
 
-/// Longest text that is read, in octets.
+/// Maximum length of the decompressed text, in octets.
 pub(super) const MAX_TEXT_LENGTH: u64 = 64 * 1024;
 
-// === impl Seal ===
-
 impl OwnershipKey {
-    /// Takes a key of 32 octets, or their base 64.
+    /// Parses a 32-octet key, either raw or encoded in base64.
     ///
     /// # Errors
     ///
-    /// It is neither.
+    /// Fails if `text` is in neither form.
     pub fn new(text: &[u8]) -> Result<Self, OwnershipKeyError> {
         let decoded = || {
             let text = std::str::from_utf8(text).ok()?;
-            // external-dns takes the alphabet of URLs as well.
+            // external-dns also accepts the URL-safe alphabet.
             let text = text.trim().replace('-', "+").replace('_', "/");
             BASE64_STANDARD.decode(&text).ok()
         };
@@ -48,7 +46,7 @@ impl OwnershipKey {
         Ok(Self(LessSafeKey::new(key)))
     }
 
-    /// The text of a mark that is encrypted with the key; none if it is not.
+    /// Decrypts an ownership record. Returns `None` if it was not encrypted with this key.
     pub(crate) fn decrypt(&self, text: &str) -> Option<String> {
         let mut octets = BASE64_STANDARD.decode(text.trim_matches('"')).ok()?;
         let (nonce, sealed) = octets.split_at_mut_checked(NONCE_LEN)?;
@@ -61,7 +59,7 @@ impl OwnershipKey {
     }
 }
 
-/// Without the key, so that no log has it.
+/// Omits the key, to keep it out of logs.
 impl fmt::Debug for OwnershipKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Seal(…)")

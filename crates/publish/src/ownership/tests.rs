@@ -1,9 +1,8 @@
-//! Marks as the three programs write them.
+//! Tests of the ownership record formats of Portolan, external-dns and external-dns-docker.
 
 use super::*;
 use crate::plan::tests::default_ownership_names;
 
-/// A name.
 fn name(text: &str) -> Name {
     text.parse().unwrap()
 }

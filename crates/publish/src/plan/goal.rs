@@ -1,4 +1,4 @@
-//! From the wishes of all sources to what each name is to have.
+//! Merges the desired records of all sources into one goal per name.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -19,47 +19,47 @@ use super::SkipReason;
 use super::ZoneContent;
 use crate::ownership;
 
-/// What is published in the place of addresses that others are not told.
+/// The value that is published instead of addresses that may not be published.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SubstituteTarget {
-    /// These addresses; none while the public address is not known. An unspecified one
-    /// stands for a family that is not known.
+    /// These addresses. The list is empty while the public address is unknown, and an unspecified
+    /// address means that its family is unknown.
     Addresses(Vec<IpAddr>),
-    /// An alias of this name.
+    /// A CNAME record that points to this name.
     Alias(Name),
 }
 
-/// What the names of a zone are to have.
+/// The desired names of a zone, grouped by whether they can be published.
 #[derive(Debug, Default)]
 pub(super) struct ZoneGoals<'w> {
     /// Names that have a goal, sorted.
     wanted: Vec<&'w Name>,
-    /// Names that are wanted and stay as they are.
+    /// Desired names whose existing records must stay unchanged.
     pub(super) untouched: BTreeSet<Name>,
-    /// Names that are not published, and why.
+    /// Names that are not published, with the reason.
     pub(super) skipped: BTreeMap<Name, SkipReason>,
 }
 
-/// What a name is to have.
+/// The records that one name should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum NameGoal {
-    /// Addresses by type, or the name that an address has.
+    /// Address or PTR records, by type.
     Addresses(BTreeMap<Rtype, RecordSet>),
-    /// To be an alias of one of these.
+    /// A CNAME record.
     Alias {
-        /// The names; of several, the one that is there is as good as any.
+        /// The acceptable targets. One that is already in the zone is preferred.
         targets: BTreeSet<Name>,
-        /// The RRset, without its value.
+        /// The RRset's TTL and options, without a value.
         empty: RecordSet,
     },
 }
 
-/// What all sources say of a name.
+/// The desired records of all sources for one name, merged.
 #[derive(Debug, Default)]
 struct MergedRecords {
-    /// Values that others are told.
+    /// The values to publish.
     data: BTreeSet<Rdata>,
-    /// Whether there are values that others are not told.
+    /// Whether some addresses may not be published.
     has_private: bool,
     /// Whether there are values of a type that is not published.
     has_other_type: bool,
@@ -67,7 +67,7 @@ struct MergedRecords {
     unknown: BTreeSet<Rtype>,
     /// The lowest TTL.
     ttl: Option<u32>,
-    /// Whether a source wants it proxied, if any says something.
+    /// Whether any source wants the name proxied, or `None` if no source specifies it.
     proxied: Option<bool>,
     provider_specific: ProviderSpecific,
 }
@@ -82,11 +82,9 @@ const NO_ZONE: &str = "it is in none of the zones";
 
 const FILTERED: &str = "the provider's filter excludes it";
 
-// === impl Goals ===
-
 impl<'w> ZoneGoals<'w> {
-    /// Merges the wishes for a zone, and hands over `each` goal: together they would be large.
-    /// With it come the types whose addresses are not known.
+    /// Merges the desired records of a zone and passes each goal to `each`, along with the types
+    /// whose addresses are unknown. The goals are not collected, to save memory.
     pub(super) fn merge(
         desired: impl IntoIterator<Item = &'w DesiredRecord>,
         zone: &dyn ZoneContent,
@@ -121,9 +119,10 @@ impl<'w> ZoneGoals<'w> {
                 .data
                 .retain(|value| ownership::publishable_types(name).any(|it| it == value.rtype()));
             merged.has_other_type |= merged.data.len() < count;
-            // That of an alias is the longest.
+            // The ownership name for CNAME is the longest.
             let ownership_name = settings.ownership_names.name_for(name, Rtype::CNAME);
-            // With a suffix it stands beside its name, and that of an apex in another zone.
+            // With a suffix, the ownership record is a sibling of its name, so that of an apex lies
+            // in another zone.
             let fits = |it: Name| {
                 it.is_within(name)
                     || name.is_wildcard()
@@ -161,19 +160,18 @@ impl<'w> ZoneGoals<'w> {
         goals
     }
 
-    /// Whether a name has a goal.
     pub(super) fn contains(&self, name: &Name) -> bool {
         self.wanted.binary_search(&name).is_ok()
     }
 
-    /// Notes that a name is not published.
+    /// Records that a name is not published, and why.
     fn skip(&mut self, name: &Name, state: NameState, why: &str) {
         let why = why.to_owned();
         self.skipped.insert(name.clone(), SkipReason { state, why });
     }
 }
 
-/// The values that others are told for one wish, and their TTL.
+/// Returns the values that would be published for one desired record, and their TTL.
 pub(crate) fn published_values(
     record: &DesiredRecord,
     settings: &PlanSettings,
@@ -192,10 +190,7 @@ pub(crate) fn published_values(
     )
 }
 
-// === impl Merged ===
-
 impl MergedRecords {
-    /// Adds what one source wants.
     fn add(&mut self, record: &DesiredRecord, settings: &PlanSettings) {
         let ttl = record.ttl.unwrap_or(settings.ttl);
         self.ttl = Some(self.ttl.map_or(ttl, |known| known.min(ttl)));
@@ -255,7 +250,8 @@ impl MergedRecords {
         }
     }
 
-    /// Whether Cloudflare is to proxy the name. It refuses that for private addresses.
+    /// Returns whether Cloudflare should proxy the name. Cloudflare refuses to proxy private
+    /// addresses.
     fn is_proxied(&self, name: &Name, settings: &PlanSettings) -> bool {
         let is_public = |value: &Rdata| match value {
             Rdata::A(v4) => AddressRange::Public.contains((*v4).into()),
@@ -269,14 +265,14 @@ impl MergedRecords {
         })
     }
 
-    /// What the name is to have. Addresses beat aliases.
+    /// Builds the name's goal. Addresses take precedence over aliases.
     fn into_goal(self, name: &Name, settings: &PlanSettings) -> NameGoal {
         // RFC 2181 §8: a TTL has 31 bits.
         let ttl = self.ttl.unwrap_or(settings.ttl).max(settings.min_ttl);
         let ttl = ttl.min(settings.max_ttl).min(0x7fff_ffff);
         let is_proxied = self.is_proxied(name, settings);
         let empty = RecordSet {
-            // Cloudflare chooses the TTL of what it proxies, and lists it as 1.
+            // Cloudflare chooses the TTL of proxied records, and lists it as 1.
             ttl: if is_proxied { 1 } else { ttl },
             is_proxied,
             provider_specific: Some(self.provider_specific)
@@ -289,7 +285,7 @@ impl MergedRecords {
         for value in self.data {
             match value {
                 Rdata::Cname(name) => drop(targets.insert(name)),
-                // Of the names of an address one is enough, and a host may have thousands.
+                // One PTR record per address is enough, and a host may have thousands of names.
                 Rdata::Ptr(_) if sets.contains_key(&Rtype::PTR) => {}
                 address => {
                     let set = sets.entry(address.rtype()).or_insert_with(|| empty.clone());

@@ -1,4 +1,4 @@
-//! What happens to one name.
+//! Plans the change for a single name.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -20,47 +20,40 @@ use super::zone_index::RrsetOwner;
 use super::zone_index::ZoneIndex;
 use crate::ownership;
 
-/// Decides about names.
+/// Decides how one name has to change, given the zone's content and the settings.
 pub(super) struct NamePlanner<'a> {
-    /// What is there.
     pub(super) nodes: &'a ZoneIndex<'a>,
-    /// What may be done.
     pub(super) settings: &'a PlanSettings,
 }
 
-/// What becomes of a name.
+/// The result of planning one name.
 #[derive(Debug, Default)]
 pub(super) struct NameVerdict {
-    /// What changes.
+    /// The change to make, if any.
     pub(super) change: Option<NameChange>,
-    /// Why it is not all that is wanted.
+    /// The reason why some or all of the desired records are not published.
     pub(super) skipped: Option<SkipReason>,
-    /// Whether a takeover would replace the records that block it.
+    /// Whether a takeover would replace the records that block the name.
     pub(super) is_claimable: bool,
 }
 
-/// What a name has of one type.
+/// The current RRset of one name and type, and its owner.
 pub(super) struct ExistingRrset {
-    /// The type.
     pub(super) rtype: Rtype,
-    /// Where its mark belongs.
+    /// The name of the RRset's ownership record.
     pub(super) ownership_name: Option<Name>,
-    /// The values.
     set: Option<RecordSet>,
-    /// Whose they are.
     pub(super) owner: RrsetOwner,
 }
 
-// === impl Judge ===
-
 impl NamePlanner<'_> {
-    /// Returns what a wanted name has of each published type.
+    /// Returns the current RRset of each publishable type at a desired name.
     pub(super) fn existing_rrsets(&self, name: &Name, goal: &NameGoal) -> Vec<ExistingRrset> {
         let mut existing: Vec<ExistingRrset> = ownership::publishable_types(name)
             .map(|rtype| self.existing_rrset(name, rtype))
             .collect();
         if self.settings.ownership == OwnershipMode::None {
-            // Without marks, a record that is as we would write it counts as written by us.
+            // Without ownership records, a record that matches the goal is assumed to be ours.
             for existing in existing
                 .iter_mut()
                 .filter(|existing| existing.is_unowned_match(goal))
@@ -71,7 +64,7 @@ impl NamePlanner<'_> {
         existing
     }
 
-    /// Compares what a name has with its goal.
+    /// Compares a name's existing RRsets with its goal.
     pub(super) fn compare(
         &self,
         name: &Name,
@@ -94,7 +87,8 @@ impl NamePlanner<'_> {
         }
     }
 
-    /// Adds our RRsets of `unknown` types to a goal that has none of them, as they are.
+    /// Adds our existing RRsets of the `unknown` types to a goal that lacks them, so that they are
+    /// not deleted.
     pub(super) fn keep_unknown(&self, name: &Name, goal: &mut NameGoal, unknown: &BTreeSet<Rtype>) {
         let NameGoal::Addresses(sets) = goal else {
             return;
@@ -109,7 +103,7 @@ impl NamePlanner<'_> {
         }
     }
 
-    /// What becomes of a name that nobody wants any more.
+    /// Plans the deletion of a name that is no longer desired.
     pub(super) fn plan_unwanted(&self, name: &Name) -> Option<NameChange> {
         let existing: Vec<ExistingRrset> = ownership::publishable_types(name)
             .map(|rtype| self.existing_rrset(name, rtype))
@@ -121,7 +115,6 @@ impl NamePlanner<'_> {
         self.build_change(name, parts, &existing)
     }
 
-    /// What a name has of a type.
     fn existing_rrset(&self, name: &Name, rtype: Rtype) -> ExistingRrset {
         let ownership_name = self.settings.ownership_names.name_for(name, rtype);
         ExistingRrset {
@@ -132,13 +125,12 @@ impl NamePlanner<'_> {
         }
     }
 
-    /// Whether a type is published.
     pub(super) fn manages(&self, rtype: Rtype) -> bool {
         self.settings.types.contains(&rtype)
     }
 
-    /// A name with addresses. Those of both families are one matter: if one is not ours, the
-    /// other is not created, unless `types` leaves that one out.
+    /// Plans a name with address records. Both families are treated together: if one is not ours,
+    /// the other is not created, unless `types` excludes the first.
     fn addresses(
         &self,
         name: &Name,
@@ -170,7 +162,7 @@ impl NamePlanner<'_> {
             let state = NameState::Conflict;
             return NameVerdict::new(None, blocked.or(Some(SkipReason { state, why })));
         }
-        // The usual case, which needs no parts to be put together.
+        // Shortcut for the common case that nothing changes.
         let stays = |existing: &ExistingRrset| {
             existing.set.as_ref() == sets.get(&existing.rtype)
                 && existing.set.is_some() == matches!(existing.owner, RrsetOwner::Us(_))
@@ -180,8 +172,8 @@ impl NamePlanner<'_> {
         }
         let parts = existing.iter().filter_map(|existing| {
             let wanted = sets.get(&existing.rtype);
-            // What is there and ours may change, and what is not there may come if nothing is
-            // in its way.
+            // An existing RRset may change if it is ours, and a missing one may be created if
+            // nothing blocks the name.
             let may_change = match (&existing.owner, wanted) {
                 (RrsetOwner::Us(_) | RrsetOwner::Claimed(_), None) => true,
                 (
@@ -204,7 +196,7 @@ impl NamePlanner<'_> {
             && self.manages(existing.rtype)
     }
 
-    /// A name that is an alias, beside which nothing else may be (RFC 1034 §3.6.2).
+    /// Plans a name with a CNAME record, which cannot coexist with other records (RFC 1034 §3.6.2).
     fn alias(
         &self,
         name: &Name,
@@ -221,8 +213,9 @@ impl NamePlanner<'_> {
         };
         let is_apex = name == self.nodes.apex();
         let conflicts = |rtype: &Rtype| {
-            // A provider answers an alias at the apex with addresses, beside all that is there.
-            // It also allows whatever stands beside an existing alias, such as an old mark.
+            // Providers flatten an apex alias into addresses, so it can coexist with the apex
+            // records. Records that already coexist with an alias, such as an old ownership record,
+            // are allowed too.
             let is_fine = ALLOWED_WITH_CNAME.contains(rtype) || is_apex || alias.set.is_some();
             existing.iter().all(|existing| existing.rtype != *rtype) && !is_fine
         };
@@ -271,8 +264,8 @@ impl NamePlanner<'_> {
         NameVerdict::new(self.build_change(name, parts, existing), None)
     }
 
-    /// The change of these parts, if there is one. Marks of other programs go with it that
-    /// no type needs any more.
+    /// Builds a change from `parts`, or returns `None` if nothing changes. The change also retires
+    /// the ownership records of other programs that no type needs any more.
     fn build_change(
         &self,
         name: &Name,
@@ -314,8 +307,6 @@ impl NamePlanner<'_> {
     }
 }
 
-// === impl Verdict ===
-
 impl NameVerdict {
     fn new(change: Option<NameChange>, skipped: Option<SkipReason>) -> Self {
         Self {
@@ -325,16 +316,14 @@ impl NameVerdict {
         }
     }
 
-    /// Leaves a name alone.
+    /// Creates a verdict that leaves the name unchanged.
     fn skip(state: NameState, why: String) -> Self {
         Self::new(None, Some(SkipReason { state, why }))
     }
 }
 
-// === impl Held ===
-
 impl ExistingRrset {
-    /// Whether it is what is wanted, and nobody has marked it.
+    /// Returns whether the RRset matches the goal but has no ownership record.
     fn is_unowned_match(&self, goal: &NameGoal) -> bool {
         let (RrsetOwner::Unowned, Some(set)) = (&self.owner, &self.set) else {
             return false;
@@ -350,8 +339,8 @@ impl ExistingRrset {
         }
     }
 
-    /// Why the name cannot have what is wanted because of this type, which may be wanted
-    /// itself.
+    /// Returns the reason why this RRset blocks the name's goal, if it does. `evicted` is whether
+    /// the goal includes this type.
     fn blocks(&self, is_wanted: bool) -> Option<SkipReason> {
         match &self.owner {
             RrsetOwner::Us(_) | RrsetOwner::Claimed(_) => None,
@@ -379,7 +368,8 @@ impl ExistingRrset {
         }
     }
 
-    /// Its part in a change; none if there is nothing and nothing is to be.
+    /// Returns the change that turns this RRset into `after`, or `None` if there is nothing to
+    /// write and nothing that we may delete.
     fn part(&self, after: Option<RecordSet>) -> Option<RrsetChange> {
         let (proof, is_owned) = match &self.owner {
             RrsetOwner::Us(proof) => (Some(proof.clone()), true),
@@ -388,7 +378,7 @@ impl ExistingRrset {
             }
             RrsetOwner::Unowned | RrsetOwner::Other(_) => (None, false),
         };
-        // What is not ours does not go.
+        // An RRset that is not ours is never deleted.
         let is_claimed = matches!(self.owner, RrsetOwner::Claimed(_)) && self.set.is_some();
         let is_ours = is_owned || is_claimed || after.is_some();
         is_ours.then(|| RrsetChange {
@@ -402,5 +392,5 @@ impl ExistingRrset {
     }
 }
 
-/// Types that an alias may have beside it: those that sign it (RFC 4035 §2.5).
+/// The DNSSEC types that may coexist with a CNAME record (RFC 4035 §2.5).
 const ALLOWED_WITH_CNAME: [Rtype; 3] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3];

@@ -1,34 +1,32 @@
-//! Which addresses others are told.
+//! The filter for addresses that may be published.
 
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use portolan_proto::is_global_or_documentation;
 
-/// Which addresses others are told.
+/// A filter that selects the addresses that may be published.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AddressFilter {
-    /// Those in one of these; none for [`Network::Any`].
+    /// The ranges whose addresses are published. An empty list means [`AddressRange::Any`].
     pub allowed: Vec<AddressRange>,
-    /// But for those in one of these.
+    /// The ranges whose addresses are never published, even if allowed.
     pub excluded: Vec<AddressRange>,
 }
 
-/// Some addresses.
+/// A range of addresses in an `AddressFilter`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddressRange {
-    /// All that another host may use.
+    /// Every address that another host can use.
     Any,
-    /// Those that are reached from everywhere, and those of documentation.
+    /// Globally routable addresses, and those reserved for documentation.
     Public,
-    /// Those of a network.
+    /// The addresses of one subnet.
     Net(IpNet),
 }
 
-// === impl Networks ===
-
 impl AddressFilter {
-    /// Whether others are told an address.
+    /// Returns whether `address` may be published.
     pub(super) fn allows(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         let is_in =
@@ -39,10 +37,7 @@ impl AddressFilter {
     }
 }
 
-// === impl Network ===
-
 impl AddressRange {
-    /// Whether an address is one of them.
     pub(super) fn contains(self, address: IpAddr) -> bool {
         match self {
             Self::Any => true,
@@ -52,7 +47,7 @@ impl AddressRange {
     }
 }
 
-/// Whether an address means the same at another host.
+/// Returns whether an address is meaningful to other hosts.
 fn is_usable(address: IpAddr) -> bool {
     let is_link_local = match address {
         IpAddr::V4(v4) => v4.is_link_local() || v4.is_broadcast(),

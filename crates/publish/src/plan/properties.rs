@@ -1,4 +1,4 @@
-//! What holds for every zone and all wishes.
+//! Property tests of the planner on random zones and desired records.
 
 use portolan_feed::Precedence;
 use rand::RngExt as _;
@@ -11,31 +11,28 @@ use super::tests::settings;
 use super::*;
 use crate::model::ModelZone;
 
-/// Zones that are tried. Each seed gives the same ones.
+/// The number of random zones to test. Each is derived from a fixed seed.
 const ZONES: u64 = 1_000;
 
-/// Who has made a record.
+/// The creator of a record in a random zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RecordCreator {
-    /// We have.
     Us,
-    /// Another owner has.
+    /// Another owner.
     OtherOwner,
-    /// The program that we take the place of has.
+    /// The program whose records we adopt.
     Adopted,
-    /// Somebody has by hand.
+    /// A person, with no ownership record.
     Manual,
 }
 
-/// A zone, and who has made what.
+/// A randomly generated zone, with the creator of each RRset.
 struct RandomZone {
-    /// The zone.
     model: ModelZone,
-    /// Whose the RRsets are.
     creators: BTreeMap<(Name, Rtype), RecordCreator>,
 }
 
-/// The names that there may be.
+/// The names that a random zone may contain.
 const NAMES: [&str; 7] = [
     "example.org",
     "a.example.org",
@@ -46,10 +43,7 @@ const NAMES: [&str; 7] = [
     "sub.example.org",
 ];
 
-// === impl World ===
-
 impl RandomZone {
-    /// A zone that chance makes.
     fn new(random: &mut StdRng) -> Self {
         let mut generated = Self {
             model: ModelZone::new(),
@@ -66,7 +60,7 @@ impl RandomZone {
                     generated.put(&name, *rtype, random);
                 }
             }
-            // Marks without their records.
+            // Orphaned ownership records.
             for rtype in [Rtype::A, Rtype::AAAA, Rtype::CNAME] {
                 if random.random_ratio(1, 12) {
                     let owner = ["home", "away"][random.random_range(0..2)];
@@ -86,7 +80,7 @@ impl RandomZone {
         generated
     }
 
-    /// Adds an RRset of somebody.
+    /// Adds an RRset with a random creator.
     fn put(&mut self, name: &Name, rtype: Rtype, random: &mut StdRng) {
         let creator = match rtype {
             Rtype::TXT | Rtype::MX => RecordCreator::Manual,
@@ -120,7 +114,7 @@ impl RandomZone {
         self.creators.insert((name.clone(), rtype), creator);
     }
 
-    /// Adds a mark of ours, or of another owner.
+    /// Adds an ownership record for `owner`, unless there already is one.
     fn add_ownership(&mut self, name: &Name, rtype: Rtype, owner: &str) {
         let ownership_name = default_ownership_names().name_for(name, rtype).unwrap();
         if !self
@@ -133,7 +127,7 @@ impl RandomZone {
         }
     }
 
-    /// Whether an RRset may be changed, as those who made it see it.
+    /// Returns whether the planner is entitled to change an RRset.
     fn may_change(&self, name: &Name, rtype: Rtype, desired: &[DesiredRecord]) -> bool {
         if let Some((owned, of)) = default_ownership_names().owned_name(name) {
             let set = self.model.0.get(&(
@@ -147,7 +141,8 @@ impl RandomZone {
         if name.labels().next() == Some(b"external-dns-docker-owner") {
             return true;
         }
-        // The mark of that program stands for all addresses and aliases of a name.
+        // An ownership record of external-dns-docker covers all address and CNAME records of a
+        // name.
         let ownership_name = format!("external-dns-docker-owner.{name}").parse().unwrap();
         let was_taken = self.model.0.contains_key(&(ownership_name, Rtype::TXT));
         let ownership_name = default_ownership_names().name_for(name, rtype);
@@ -169,7 +164,7 @@ impl RandomZone {
     }
 }
 
-/// Some values of a type; `None` for one that is not published.
+/// Generates random values of a type, or `None` for a type that is not published.
 fn values(rtype: Rtype, random: &mut StdRng) -> Vec<Option<Rdata>> {
     let count = random.random_range(1..3);
     let value = |number: u8| match rtype {
@@ -190,7 +185,6 @@ fn values(rtype: Rtype, random: &mut StdRng) -> Vec<Option<Rdata>> {
     }
 }
 
-/// What sources want by chance.
 fn random_desired(random: &mut StdRng) -> Vec<DesiredRecord> {
     let count = random.random_range(0..8);
     let record = |random: &mut StdRng| {

@@ -1,4 +1,4 @@
-//! PTR records for the addresses that are wanted.
+//! PTR records for the published addresses.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -15,8 +15,8 @@ use super::PlanSettings;
 use super::SkipReason;
 use super::ZonePlan;
 
-/// Adds a wish for the reverse name of each address that others are told, if PTR is published
-/// and that name is in one of the `zones`.
+/// Adds a desired PTR record for each published address, if PTR is a published type and the reverse
+/// name is in one of the `zones`.
 pub(crate) fn add_pointers(wanted: &mut DesiredBySource, zones: &[Name], settings: &PlanSettings) {
     if !settings.types.contains(&Rtype::PTR) {
         return;
@@ -50,7 +50,7 @@ pub(crate) fn add_pointers(wanted: &mut DesiredBySource, zones: &[Name], setting
     }
 }
 
-/// The names that a publisher is asked for, and that have no address yet.
+/// Returns the names desired for `publisher` that have no address yet.
 pub(crate) fn waiting_names<'w>(
     wanted: &'w DesiredBySource,
     publisher: &str,
@@ -67,7 +67,8 @@ pub(crate) fn waiting_names<'w>(
     names
 }
 
-/// Leaves out deletions of pointers to `waiting` names, whose addresses stay too.
+/// Skips the deletion of PTR records that point to `waiting` names, since their address records are
+/// kept too.
 pub(crate) fn keep_pointers(plan: &mut ZonePlan, waiting: &BTreeSet<&Name>) {
     let waits = |value: &Rdata| matches!(value, Rdata::Ptr(name) if waiting.contains(name));
     plan.skip_changes(|change| {

@@ -1,38 +1,37 @@
-//! Which names a publisher is for.
+//! The filter for the names that a publisher manages.
 
 use std::collections::BTreeSet;
 
 use portolan_proto::Name;
 use regex::Regex;
 
-/// Which names a publisher is for. What is outside is neither published nor deleted.
+/// The set of names that a publisher manages. Names outside it are neither published nor deleted.
 #[derive(Clone, Debug, Default)]
 pub struct NameScope {
-    /// Names within these; all if there are none.
+    /// The domains to manage. An empty list means all.
     pub domains: Vec<DomainFilter>,
-    /// And within these, if there are any: elsewhere a cluster does not know all that is wanted.
+    /// The zones that the cluster shares. If there are any, names must also be within one, because
+    /// elsewhere the desired state is incomplete.
     pub shared: Vec<Name>,
-    /// But for those within these.
+    /// The domains to exclude.
     pub excluded: Vec<DomainFilter>,
-    /// What a name has to match, without its final dot and in Unicode.
+    /// A pattern that names must match, in Unicode form and without the final dot.
     pub pattern: Option<Regex>,
-    /// What it must not match.
+    /// A pattern that names must not match.
     pub excluded_pattern: Option<Regex>,
 }
 
-/// A domain.
+/// A domain to include or exclude, with or without its own name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DomainFilter {
-    /// Its name.
+    /// The name of the domain.
     pub name: Name,
-    /// Whether the name itself is not meant.
+    /// Whether only names below `name` match, and not `name` itself.
     pub is_below: bool,
 }
 
-// === impl Scope ===
-
 impl NameScope {
-    /// Whether a name is within.
+    /// Returns whether `name` is in scope.
     pub fn contains(&self, name: &Name) -> bool {
         let is_in = |domains: &[DomainFilter]| domains.iter().any(|domain| domain.contains(name));
         if !self.domains.is_empty() && !is_in(&self.domains) || is_in(&self.excluded) {
@@ -67,10 +66,7 @@ impl NameScope {
     }
 }
 
-// === impl Domain ===
-
 impl DomainFilter {
-    /// Whether a name is within.
     pub(super) fn contains(&self, name: &Name) -> bool {
         name.is_within(&self.name) && !(self.is_below && *name == self.name)
     }

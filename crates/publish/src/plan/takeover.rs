@@ -1,4 +1,4 @@
-//! Taking over records that the publisher did not create, when the user asks for it.
+//! Takeover, at the user's request, of records that the publisher did not create.
 
 use portolan_proto::{Name, Rtype};
 
@@ -11,11 +11,9 @@ use super::{NameChange, NameState, RecordSet};
 const EXPOSES_ORIGIN: &str = ". Cloudflare proxies the record, and a takeover would switch that \
     off: first add the name to 'proxied', or switch the proxy off at Cloudflare";
 
-// === impl Judge ===
-
 impl NamePlanner<'_> {
-    /// Decides about a wanted name. If records of others block it, this takes them over where
-    /// the user has asked for that, and otherwise notes that a takeover would help.
+    /// Plans a desired name. If foreign records block it, takes them over when the user has
+    /// requested that, and otherwise notes whether a takeover would help.
     pub(super) fn plan_wanted(&self, name: &Name, goal: &NameGoal) -> NameVerdict {
         let mut verdict = self.compare(name, goal, &self.existing_rrsets(name, goal));
         let blocked = verdict.skipped.as_mut();
@@ -44,8 +42,8 @@ impl NamePlanner<'_> {
         verdict
     }
 
-    /// Returns the RRsets of a name with those claimed that the goal replaces. Addresses of a
-    /// family that is not wanted can stay, so they are not claimed.
+    /// Returns a name's RRsets, marking as claimed those that the goal replaces. Addresses of a
+    /// family that is not desired can stay, so they are not claimed.
     fn claim(&self, name: &Name, goal: &NameGoal) -> Vec<ExistingRrset> {
         let mut all = self.existing_rrsets(name, goal);
         for existing in &mut all {

@@ -1,8 +1,8 @@
-//! What happens to a name, by what is wanted and what is there.
+//! Table-driven tests of the planner for one name.
 //!
-//! `A 1` is an address, `CNAME x` an alias; behind them stands whose they are: `[me]`,
-//! `[you]`, `[old]` for one that is taken over, nothing for nobody. `A - [me]` is a mark
-//! without its record, `/60` a TTL that is not 300.
+//! `A 1` is an address and `CNAME x` an alias. The owner follows: `[me]`, `[you]`, `[old]` for an
+//! adopted one, or nothing for no owner. `A - [me]` is an ownership record without its RRset, and
+//! `/60` is a TTL other than 300.
 
 use portolan_feed::DesiredRecord;
 use portolan_feed::Precedence;
@@ -11,7 +11,8 @@ use super::*;
 use crate::model::ModelZone;
 use crate::ownership::ForeignPublisher;
 
-/// Settings with our owner, `home`, that take over what external-dns-docker has as `dock`.
+/// Returns settings with the owner id `home` that adopt the records of external-dns-docker's owner
+/// `dock`.
 pub(crate) fn settings() -> PlanSettings {
     PlanSettings {
         owner: "home".to_owned(),
@@ -38,12 +39,12 @@ pub(crate) fn settings() -> PlanSettings {
     }
 }
 
-/// Where marks are by default.
+/// Returns the default naming scheme for ownership records.
 pub(crate) fn default_ownership_names() -> OwnershipNames {
     OwnershipNames::new("_portolan-%{record_type}", "_any")
 }
 
-/// A name below the zone, or the zone itself.
+/// Expands a name relative to the zone; `@` is the apex.
 fn name(text: &str) -> Name {
     match text {
         "@" => ModelZone::apex(),
@@ -51,7 +52,7 @@ fn name(text: &str) -> Name {
     }
 }
 
-/// The value of a type that a word stands for.
+/// Expands the short form of a value, such as `1` for `192.0.2.1`.
 fn value(rtype: Rtype, word: &str) -> Rdata {
     let number = || word.parse::<u8>().unwrap();
     match rtype {
@@ -65,7 +66,7 @@ fn value(rtype: Rtype, word: &str) -> Rdata {
     }
 }
 
-/// The wishes in a text, one a source: `A 1 2; AAAA 1`, with a TTL `A 1 /5`.
+/// Parses desired records, one per source: `A 1 2; AAAA 1`, or `A 1 /5` with a TTL.
 pub(crate) fn desired(of: &Name, text: &str) -> Vec<DesiredRecord> {
     let desired = text
         .split(';')
@@ -91,7 +92,7 @@ pub(crate) fn desired(of: &Name, text: &str) -> Vec<DesiredRecord> {
     desired.map(parse_one).collect()
 }
 
-/// Puts what a text says into a zone.
+/// Adds the records described by `text` to the zone.
 fn put(model: &mut ModelZone, of: &Name, text: &str) {
     for text in text
         .split(';')
@@ -129,7 +130,7 @@ fn put(model: &mut ModelZone, of: &Name, text: &str) {
     }
 }
 
-/// What a zone has of a name, in the words of [`put`].
+/// Renders a name's records in the notation of [`put`].
 fn rendered(model: &ModelZone, of: &Name) -> String {
     let mut shown = Vec::new();
     for rtype in [
@@ -187,8 +188,8 @@ fn rendered(model: &ModelZone, of: &Name) -> String {
     shown.join("; ")
 }
 
-/// Plans for one name, has the plan done, and shows what is there then and the state. What
-/// was done is all that there was to do.
+/// Plans and applies the changes for one name, checks that a second plan is empty, and returns the
+/// resulting records and state.
 fn outcome(
     of: &str,
     wanted: &str,
@@ -296,7 +297,7 @@ fn a_takeover_replaces_only_the_blocking_records() {
         let found = outcome("app", wanted, existing, &takeover).0;
         assert_eq!(found, expected, "{wanted} | {existing}");
 
-        // Without the request nothing changes, and the plan says whether one would help.
+        // Without the request nothing changes, and the plan reports whether a takeover would help.
         let mut model = ModelZone::new();
         put(&mut model, &name("app"), existing);
         let planned = plan(&desired(&name("app"), wanted), &model.zone(), &settings());
@@ -456,7 +457,7 @@ fn ttls_are_clamped_before_they_are_compared() {
         min_ttl: 60,
         ..settings()
     };
-    // A TTL below the least one is the least one, in the zone as well.
+    // A TTL below the minimum is raised to it, also when compared with the zone.
     for (wanted, existing, expected) in [
         ("A 1 /5", "A 1 /60 [me]", "A 1 /60 [me]"),
         ("A 1 /5; A 1 /90", "A 1 /90 [me]", "A 1 /60 [me]"),
@@ -473,7 +474,7 @@ fn ttls_are_clamped_before_they_are_compared() {
 
 #[test]
 fn differences_in_notation_cause_no_change() {
-    // Case of letters, the final dot and zeros in an address are no difference.
+    // Letter case, the final dot and zeros in an address are ignored.
     let record = DesiredRecord {
         name: "App.Example.ORG.".parse().unwrap(),
         data: vec![Rdata::Aaaa("2001:DB8:0::1".parse().unwrap())],
@@ -492,7 +493,7 @@ fn differences_in_notation_cause_no_change() {
 #[test]
 fn names_that_cannot_be_served_from_the_zone_are_skipped() {
     let mut model = ModelZone::new();
-    // Other servers have what is below `sub`.
+    // `sub` is delegated to other servers.
     put(&mut model, &name("sub"), "NS x");
     let long = [
         "a".repeat(60),
@@ -507,7 +508,7 @@ fn names_that_cannot_be_served_from_the_zone_are_skipped() {
         ("notexample.org".parse().unwrap(), NameState::Outside),
         (name("sub"), NameState::Outside),
         (name("a.sub"), NameState::Outside),
-        // No room for the mark.
+        // No valid name for the ownership record.
         (name(&long), NameState::Outside),
         (name("_any"), NameState::Outside),
     ];
@@ -530,7 +531,7 @@ fn names_that_cannot_be_served_from_the_zone_are_skipped() {
 
 #[test]
 fn an_apex_alias_needs_provider_support() {
-    // Beside its SOA and NS no alias can stand.
+    // A CNAME cannot coexist with the SOA and NS records.
     let found = outcome("@", "CNAME x", "", &settings());
     assert_eq!(found, (String::new(), Some(NameState::Conflict)));
     assert_eq!(outcome("@", "A 1", "", &settings()).0, "A 1 [me]");
@@ -562,7 +563,7 @@ fn private_addresses_are_not_published() {
         ("A 192.168.0.5", None, "", Some(NameState::Private)),
         ("A 192.168.0.5", Some(alias), "CNAME h [me]", None),
         ("A 192.168.0.5", Some(address), "A 203.0.113.9 [me]", None),
-        // Some are.
+        // Only some are private.
         (
             "A 203.0.113.1 192.168.0.5",
             None,
@@ -573,7 +574,7 @@ fn private_addresses_are_not_published() {
         let found = outcome("app", wanted, "", &public(target));
         assert_eq!(found, (expected.to_owned(), state), "{wanted}");
     }
-    // One that was published is so no more.
+    // A private address that was published earlier is removed.
     let found = outcome("app", "A 192.168.0.5", "A 192.168.0.5 [me]", &public(None));
     assert_eq!(found, (String::new(), Some(NameState::Private)));
 }
@@ -624,7 +625,7 @@ fn many_deletions_wait_to_be_confirmed() {
             "{max_delete:?}"
         );
     }
-    // A few always go.
+    // A small number of deletions never needs confirmation.
     let mut planned = plan(&desired(&names[0], "A 1"), &model.zone(), &settings());
     planned.changes.truncate(5);
     planned.hold_mass_deletion(DeletionLimit::Count(1), &BTreeSet::new());
@@ -633,7 +634,7 @@ fn many_deletions_wait_to_be_confirmed() {
 
 #[test]
 fn an_ownership_record_next_to_other_txt_records_is_not_trusted() {
-    // What stands beside ours would go with it.
+    // Deleting our ownership RRset would also delete the other TXT records.
     let mut model = ModelZone::new();
     put(&mut model, &name("app"), "A 1 [me]");
     let ownership_name = default_ownership_names()
@@ -654,7 +655,7 @@ fn an_encrypted_ownership_record_of_external_dns_is_adopted() {
                   OnCzEogRovB0b2Fo4Et0jR7vSyaPt4w==";
     let mut model = ModelZone::new();
     put(&mut model, &name("app"), "A 1; TXT spf");
-    // Both of those that older versions write; the second stands beside the SPF record.
+    // Older versions write both of these; the second shares its name with the SPF record.
     model.add_text(&name("a-app"), sealed);
     model.add_text(&name("app"), sealed);
     let settings = PlanSettings {

@@ -1,4 +1,4 @@
-//! The content of a zone, and whose it is.
+//! An index of a zone's RRsets, and the lookup of their owners.
 
 use std::hash::BuildHasher as _;
 use std::hash::RandomState;
@@ -15,54 +15,47 @@ use super::SkipReason;
 use super::ZoneContent;
 use crate::ownership;
 
-/// The names of a zone.
+/// An index over the RRsets of a listed zone that also determines who owns each.
 pub(super) struct ZoneIndex<'z> {
-    /// The name that all others are below.
     apex: &'z Name,
-    /// The zone.
     zone: &'z dyn ZoneContent,
-    /// Its RRsets.
     sets: Vec<(Name, RrsetRef<'z>)>,
-    /// The hash of each one's name and its place, sorted: numbers compare faster than names.
+    /// The hash of each RRset's name with its index in `sets`, sorted. Hashes compare faster than
+    /// names.
     index: Vec<(u64, usize)>,
-    /// Makes the hashes.
     hasher: RandomState,
-    /// Whether the zone hands anything over to other servers.
+    /// Whether the zone contains any delegation or DNAME record.
     has_cuts: bool,
-    /// Who we are, and whose records are taken over.
     settings: &'z PlanSettings,
 }
 
-/// Whose an RRset is. That may be said of one that is not there.
+/// The owner of an RRset. An RRset that does not exist can still have an ownership record.
 #[derive(Clone, Debug)]
 pub(super) enum RrsetOwner {
-    /// Nobody has marked it.
+    /// There is no ownership record.
     Unowned,
-    /// We have.
+    /// This publisher owns the RRset.
     Us(OwnershipProof),
-    /// A program has whose records are taken over, and here is who and how. A mark may
-    /// stand for all types of the name.
+    /// An adopted program owns the RRset; holds its owner id and ownership records. One such record
+    /// may cover all types of the name.
     Adoptable(String, Vec<OwnershipProof>),
-    /// The user has asked to take it over. These marks of other owners are deleted.
+    /// The user has requested a takeover, which deletes these ownership records of other owners.
     Claimed(Vec<OwnershipProof>),
-    /// It cannot become ours.
+    /// The RRset cannot become ours, for this reason.
     Other(SkipReason),
 }
 
-/// A mark at a place where one of the programs in `adopt` keeps its marks.
+/// An ownership record found where one of the programs in `adopt` keeps them.
 pub(super) struct ForeignOwnershipRecord {
     owner: String,
     pub(super) proof: OwnershipProof,
-    /// Whether `adopt` names its owner.
+    /// Whether `adopt` lists the record's owner id.
     is_adopted: bool,
-    /// Whether it has the program's current format.
+    /// Whether the record's name follows the program's current naming scheme.
     is_current: bool,
 }
 
-// === impl Nodes ===
-
 impl<'z> ZoneIndex<'z> {
-    /// Takes a zone.
     pub(super) fn new(zone: &'z dyn ZoneContent, settings: &'z PlanSettings) -> Self {
         let (sets, hasher): (Vec<_>, _) = (zone.rrsets().collect(), RandomState::new());
         let mut index: Vec<_> = sets
@@ -85,12 +78,12 @@ impl<'z> ZoneIndex<'z> {
         }
     }
 
-    /// Its names, each once a type.
+    /// Returns the zone's names, once per RRset.
     pub(super) fn names(&self) -> impl Iterator<Item = &Name> {
         self.sets.iter().map(|(name, _)| name)
     }
 
-    /// The RRsets of a name.
+    /// Returns the RRsets at `name`.
     fn at(&self, name: &Name) -> impl Iterator<Item = RrsetRef<'z>> {
         let hash = self.hasher.hash_one(name);
         let first = self.index.partition_point(|it| it.0 < hash);
@@ -105,17 +98,16 @@ impl<'z> ZoneIndex<'z> {
         })
     }
 
-    /// The name of the zone.
     pub(super) fn apex(&self) -> &Name {
         self.apex
     }
 
-    /// The types that a name has.
     pub(super) fn types(&self, name: &Name) -> impl Iterator<Item = Rtype> {
         self.at(name).map(|set| set.rtype())
     }
 
-    /// The values of a name and type that is published.
+    /// Returns the RRset of a name and type, or `None` if it is missing or its type cannot be
+    /// published.
     pub(super) fn set(&self, name: &Name, rtype: Rtype) -> Option<RecordSet> {
         let set = RecordSet::from_rrset(
             self.raw_rrset(name, rtype)?,
@@ -127,12 +119,11 @@ impl<'z> ZoneIndex<'z> {
         })
     }
 
-    /// The RRset of a name and type.
     fn raw_rrset(&self, name: &Name, rtype: Rtype) -> Option<RrsetRef<'z>> {
         self.at(name).find(|set| set.rtype() == rtype)
     }
 
-    /// Whether another zone begins at a name or above it, or a DNAME above it hides it.
+    /// Returns whether `name` is at or below a delegation, or below a DNAME record.
     pub(super) fn is_hidden(&self, name: &Name) -> bool {
         let mut at = self.has_cuts.then(|| name.clone());
         while let Some(here) = at.filter(|here| here.is_within(self.apex)) {
@@ -145,7 +136,7 @@ impl<'z> ZoneIndex<'z> {
         false
     }
 
-    /// Whose an RRset is, whose mark belongs at a `place`.
+    /// Determines the owner of an RRset whose ownership record belongs at `ownership_name`.
     pub(super) fn owner_of(
         &self,
         name: &Name,
@@ -196,10 +187,11 @@ impl<'z> ZoneIndex<'z> {
         }
     }
 
-    /// The marks of other programs: their owner, and those that are taken over, if they are.
+    /// Returns the owner id that other programs record for an RRset and, if that owner is adopted,
+    /// its ownership records.
     ///
-    /// external-dns leaves marks of its old format behind, and reads one only where there is no
-    /// current one. Such a mark does not reserve a type that the name does not have.
+    /// external-dns leaves records of its old format behind, and reads one only if there is no
+    /// current one. Such a record does not reserve a type that the name does not have.
     pub(super) fn foreign_owner(
         &self,
         name: &Name,
@@ -219,7 +211,8 @@ impl<'z> ZoneIndex<'z> {
         (owner, proofs)
     }
 
-    /// Returns the marks that the programs in `adopt` have for an RRset, whoever owns them.
+    /// Returns the ownership records that the programs in `adopt` keep for an RRset, regardless of
+    /// their owner id.
     pub(super) fn foreign_records(&self, name: &Name, rtype: Rtype) -> Vec<ForeignOwnershipRecord> {
         let mut records = Vec::new();
         for adopted in &self.settings.adopt {
@@ -248,8 +241,8 @@ impl<'z> ZoneIndex<'z> {
         records
     }
 
-    /// Returns the marks to delete when an RRset is taken over, or `None` if a record other than a
-    /// mark occupies the `place` of ours.
+    /// Returns the ownership records to delete when an RRset is taken over, or `None` if an
+    /// unrelated record occupies `ownership_name`.
     pub(super) fn claim(
         &self,
         name: &Name,
@@ -259,7 +252,7 @@ impl<'z> ZoneIndex<'z> {
         if self.raw_rrset(ownership_name, Rtype::CNAME).is_some() {
             return None;
         }
-        // A mark of the old format may be the current mark of another name.
+        // An ownership record in the old format may be the current one of another name.
         let records = self.foreign_records(name, rtype).into_iter();
         let records = records.filter(|it| it.is_current || it.is_adopted);
         let mut proofs: Vec<OwnershipProof> = records.map(|it| it.proof).collect();
@@ -271,8 +264,8 @@ impl<'z> ZoneIndex<'z> {
         Some(proofs)
     }
 
-    /// The names of RRsets that are ours, each once a type, also where only the mark is
-    /// left.
+    /// Returns the names of the RRsets that we own, once per type, including those of which only
+    /// the ownership record is left.
     pub(super) fn owned(&self) -> impl Iterator<Item = Name> {
         let usual = ownership::txt_rdata(&ownership::text(&self.settings.owner));
         let texts = self
@@ -290,7 +283,7 @@ impl<'z> ZoneIndex<'z> {
         })
     }
 
-    /// The owner of a record that would be taken over if it were wanted.
+    /// Returns the owner id of a record at `name` that would be adopted if the name were desired.
     pub(super) fn adoptable(&self, name: &Name) -> Option<String> {
         let types = self
             .types(name)
@@ -309,12 +302,12 @@ impl<'z> ZoneIndex<'z> {
     }
 }
 
-/// The owner that one of our marks names, or one of external-dns in its place.
+/// Extracts the owner id from an unencrypted ownership record in our format, which is that of
+/// external-dns.
 fn parse_plain_owner(text: &str) -> Option<String> {
     ownership::owner_id(text, "external-dns")
 }
 
-/// What cannot become ours.
 fn unavailable(state: NameState, why: String) -> RrsetOwner {
     RrsetOwner::Other(SkipReason { state, why })
 }

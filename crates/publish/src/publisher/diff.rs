@@ -1,13 +1,13 @@
-//! A change as the differences between old and new records, for the dry run.
+//! Describes a change as the differences between old and new records, for dry runs.
 
 use portolan_proto::Rtype;
 
 use crate::plan::{ChangeOp, NameChange, PlanSettings, RecordSet, RrsetChange};
 
-/// What a change does to one RRset.
+/// The differences in one RRset, formatted for the dry-run log.
 #[derive(Debug)]
 pub(super) struct RrsetDiff {
-    /// What happens to the RRset, which may differ from what happens to its name.
+    /// The operation on the RRset, which may differ from the operation on its name.
     pub(super) op: ChangeOp,
     pub(super) rtype: Rtype,
     /// The new values, or the old ones of an RRset that is deleted.

@@ -1,4 +1,4 @@
-//! In a cluster one member publishes for all, and the others stand by.
+//! Leader election: in a cluster, one member publishes for all and the others stand by.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,26 +21,24 @@ use crate::provider::NameLookups;
 use crate::provider::Provider;
 use crate::report::ZoneStatus;
 
-/// A publisher's place in a cluster. Dropping it takes the offer back.
+/// A publisher's candidacy in the cluster's leader election. Dropping it withdraws the offer to
+/// publish.
 pub(super) struct Candidacy {
-    /// Where it offers to publish.
     election: PublisherElection,
-    /// What is known of the other members.
     others: watch::Receiver<PeerPublishState>,
-    /// What publishers that stand in for each other have in common.
+    /// The job id, which is the same for publishers that can replace each other.
     job: u64,
 }
 
-/// After so many failures another member is asked to take over.
+/// The number of consecutive failures after which a member lets another one take over.
 const STEP_DOWN_FAILURES: u32 = 5;
 
-/// How often a member that has stepped back tries the provider.
+/// The interval at which a member that has stepped down probes the provider.
 const PROBE_INTERVAL: Duration = Duration::from_mins(5);
 
-// === impl Publisher ===
-
 impl<P: Provider> Publisher<P> {
-    /// Publishes for a cluster, in turn with the members that describe their `job` alike.
+    /// Enters the cluster's leader election. Of the members with the same `job` description, only
+    /// one publishes.
     pub fn join(&mut self, election: PublisherElection, job: &str) {
         let sum = digest::digest(&digest::SHA256, job.as_bytes());
         let job = sum
@@ -57,7 +55,7 @@ impl<P: Provider> Publisher<P> {
         });
     }
 
-    /// Who publishes, once that is known.
+    /// Returns the member that publishes, or `None` until the election is decided.
     fn leader(&self) -> Option<&JobLeader> {
         self.candidacy
             .as_ref()
@@ -66,12 +64,11 @@ impl<P: Provider> Publisher<P> {
             })
     }
 
-    /// Whether this server publishes.
     pub(super) fn is_active(&self) -> bool {
         self.leader() == Some(&JobLeader::ThisMember)
     }
 
-    /// The member that publishes in its place.
+    /// Returns the name of the other member that publishes instead of this one, if any.
     pub(super) fn remote_leader(&self) -> Option<String> {
         match self.leader()? {
             JobLeader::ThisMember => None,
@@ -79,12 +76,13 @@ impl<P: Provider> Publisher<P> {
         }
     }
 
-    /// Whether a zone is looked at: on standby only to see whether its failure is over.
+    /// Returns whether a zone is scheduled. On standby, that is only the case to check whether a
+    /// failure has ended.
     pub(super) fn is_scheduled(&self, zone: &ManagedZone) -> bool {
         self.is_active() || zone.schedule.failures() > 0
     }
 
-    /// Tells the cluster whether this member can publish.
+    /// Announces to the cluster whether this member is able to publish.
     pub(super) fn offer(&self) {
         let is_able = self
             .all_zones()
@@ -96,7 +94,7 @@ impl<P: Provider> Publisher<P> {
         }
     }
 
-    /// Takes what is known of the other members now.
+    /// Handles an update of the other members' state, including a change of leader.
     pub(super) fn on_cluster_update(&mut self, others: PeerPublishState) {
         let (before, now) = (self.leader().cloned(), Instant::now());
         self.config.settings.scope.shared.clone_from(&others.zones);
@@ -128,7 +126,7 @@ impl<P: Provider> Publisher<P> {
         }
         let discovery = self.discovery.as_mut().filter(|_| self.zones.is_empty());
         for zone in self.zones.iter_mut().chain(discovery) {
-            // What happened before another member had its turn says nothing any more.
+            // History from before the change of leader no longer applies.
             zone.history = ChangeHistory::default();
             zone.held.clear();
             zone.confirmed.clear();
@@ -147,7 +145,7 @@ impl<P: Provider> Publisher<P> {
         self.gauge();
     }
 
-    /// Looks whether a zone can be listed again, and changes nothing.
+    /// Checks whether a zone can be listed again, without changing it.
     pub(super) async fn probe(&mut self, zone: &mut ManagedZone) {
         let listed = self
             .provider
@@ -164,7 +162,7 @@ impl<P: Provider> Publisher<P> {
         self.store_report(zone);
     }
 
-    /// Leaves out deletions while a member that may want the names is not heard.
+    /// Skips deletions while a member that may want the names is missing.
     pub(super) fn skip_unsafe_deletions(&self, plan: &mut ZonePlan) {
         let Some(uncertainty) = &self.others.incomplete_reason else {
             return;
@@ -178,10 +176,8 @@ impl<P: Provider> Publisher<P> {
     }
 }
 
-// === impl Seat ===
-
 impl Candidacy {
-    /// Waits for news of other members; for ever without a cluster. Cancel safe.
+    /// Waits until the other members' state changes, or forever outside a cluster. Cancel safe.
     pub(super) async fn changed(candidacy: &mut Option<Self>) -> PeerPublishState {
         if let Some(candidacy) = candidacy
             && candidacy.others.changed().await.is_ok()

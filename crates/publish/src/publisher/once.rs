@@ -1,4 +1,4 @@
-//! One cycle, for the command line.
+//! Running a single cycle, for the command line.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,20 +15,18 @@ use crate::plan::NameState;
 use crate::plan::SyncPolicy;
 use crate::provider::Provider;
 
-/// How a single cycle has ended, in the order in which one prevails over another.
+/// The result of a single publishing run. When zones differ, the later variant prevails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RunResult {
-    /// No record was ours, and none has become so: probably a mistake.
+    /// We owned no record and created none, which suggests a configuration error.
     Empty,
-    /// Nothing is left to do.
+    /// The zones are in sync.
     Done,
-    /// Changes are held or refused, or it was a dry run.
+    /// Some changes were held or refused, or it was a dry run.
     Incomplete,
     /// A zone could not be read or changed.
     Failed,
 }
-
-// === impl Publisher ===
 
 impl<P: Provider> Publisher<P> {
     /// Runs one cycle in each zone. Names do not linger: no later cycle would delete them.
@@ -59,7 +57,8 @@ impl<P: Provider> Publisher<P> {
         result
     }
 
-    /// Deletes all that is ours among the names that it is for, whatever policy and limits say.
+    /// Deletes all of our records within the publisher's scope, ignoring the policy and the
+    /// deletion limit.
     pub async fn withdraw(mut self) -> RunResult {
         self.is_withdrawing = true;
         self.wanted = watch::channel(DesiredBySource::new()).1;
@@ -71,7 +70,7 @@ impl<P: Provider> Publisher<P> {
     }
 }
 
-/// How the cycle of a zone has ended.
+/// Derives the result of the run for one zone from its report.
 fn zone_result(zone: &ManagedZone, take_over: &BTreeSet<Name>) -> RunResult {
     let mut states = zone.report.names.values().map(|entry| entry.state);
     let is_left = states.any(|it| {

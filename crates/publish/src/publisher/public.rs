@@ -1,4 +1,4 @@
-//! The public address: as the `target`, and in records that have to follow it.
+//! Tracks the public address, both as the `target` and in the records that contain it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -12,30 +12,29 @@ use tokio::time::Instant;
 use super::Publisher;
 use crate::plan::{self, NameState, SkipReason};
 
-/// How a publisher follows the public address.
+/// A publisher's subscription to the public address, and the state needed to report the records
+/// that contain it.
 pub(super) struct PublicAddressTracker {
-    /// The address, as it changes.
     changes: watch::Receiver<PublicAddresses>,
-    /// The address, and the one before: sources may want that for a moment longer.
+    /// The current and the previous address. Sources may briefly still want the previous one.
     known: [PublicAddresses; 2],
-    /// The `target` of the publisher, if that names the public address.
+    /// The publisher's `target`, if that refers to the public address.
     targets: Vec<AddressTarget>,
-    /// Takes the records of a zone that have the address.
+    /// Receives the records of a zone that contain the address.
     on_records: Box<PublicRecordsCallback>,
-    /// The zones that it has taken records of.
+    /// The zones that have been reported to `on_records`.
     zones: BTreeSet<Name>,
     /// The addresses that were written to records since the last report.
     written: BTreeSet<(Name, IpAddr)>,
 }
 
-/// Takes the records of a zone that have the public address.
+/// A callback that receives the records of a zone that contain the public address.
 type PublicRecordsCallback = dyn Fn(&Name, &[PublicRecord]) + Send + Sync;
 
-// === impl Publisher ===
-
 impl<P> Publisher<P> {
-    /// Follows the public address. `targets`, if there are any, are published in the place of
-    /// addresses that others are not told. `note` hears of the records that have the address.
+    /// Makes the publisher follow the public address. Any `targets` are published instead of
+    /// addresses that may not be published. `on_records` receives the records that contain the
+    /// address.
     pub fn follow_public(
         &mut self,
         changes: watch::Receiver<PublicAddresses>,
@@ -53,7 +52,7 @@ impl<P> Publisher<P> {
         self.refresh_public();
     }
 
-    /// Takes the address as it is now. Says whether the `target` depends on it.
+    /// Reads the current public address. Returns whether the `target` depends on it.
     fn refresh_public(&mut self) -> bool {
         let Some(public) = &mut self.public else {
             return false;
@@ -67,7 +66,7 @@ impl<P> Publisher<P> {
         !public.targets.is_empty()
     }
 
-    /// The address has changed.
+    /// Handles a change of the public address.
     pub(super) fn on_public(&mut self) {
         if self.refresh_public() {
             for zone in &mut self.zones {
@@ -92,7 +91,7 @@ impl<P> Publisher<P> {
         }
     }
 
-    /// Tells how the records of a zone are that have the public address.
+    /// Reports the state of those records of a zone that contain the public address.
     pub(super) fn report_public_records(
         &mut self,
         apex: &Name,
@@ -127,10 +126,8 @@ impl<P> Publisher<P> {
     }
 }
 
-// === impl PublicAddress ===
-
 impl PublicAddressTracker {
-    /// Waits for another address. Cancel safe.
+    /// Waits until the public address changes, or forever if it is not tracked. Cancel safe.
     pub(super) async fn changed(public: &mut Option<Self>) {
         if let Some(public) = public
             && public.changes.changed().await.is_ok()
@@ -140,7 +137,7 @@ impl PublicAddressTracker {
         std::future::pending::<()>().await;
     }
 
-    /// Says that this publisher keeps no records any more.
+    /// Reports that this publisher no longer maintains any record with the public address.
     pub(super) fn forget(&mut self) {
         for zone in std::mem::take(&mut self.zones) {
             (self.on_records)(&zone, &[]);
@@ -162,7 +159,7 @@ fn address(value: &Rdata) -> Option<IpAddr> {
     }
 }
 
-/// What `targets` stand for: nothing while one of them has no address.
+/// Resolves `targets` to addresses. Returns an empty list while any of them has no address.
 fn resolve_targets(public: &PublicAddresses, targets: &[AddressTarget]) -> Vec<IpAddr> {
     if targets.iter().any(|it| public.resolve(&[*it]).is_empty()) {
         return Vec::new();
@@ -175,7 +172,7 @@ fn resolve_targets(public: &PublicAddresses, targets: &[AddressTarget]) -> Vec<I
     filled.resolve(targets)
 }
 
-/// How a record is once its zone has been listed.
+/// Returns the state of a record after its zone has been listed, but before changes are applied.
 pub(super) fn before_changes(plan: &plan::ZonePlan, name: &Name) -> RecordSyncState {
     match plan.skipped.contains_key(name)
         || plan
@@ -188,7 +185,7 @@ pub(super) fn before_changes(plan: &plan::ZonePlan, name: &Name) -> RecordSyncSt
     }
 }
 
-/// How a record is after a cycle that has left the names `kept` alone, or has failed.
+/// Returns the state of a record after a cycle. `skipped` is `None` if the cycle failed.
 pub(super) fn after_changes(
     skipped: Option<&BTreeMap<Name, SkipReason>>,
     name: &Name,

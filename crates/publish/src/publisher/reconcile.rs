@@ -1,4 +1,4 @@
-//! Listing a zone, planning, and having the changes made.
+//! Reconciliation of one zone: listing, planning and applying the changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,16 +24,15 @@ use crate::provider::ChangeOutcome;
 use crate::provider::NameLookups;
 use crate::provider::Provider;
 
-/// So often is a zone listed again in one cycle because it has changed meanwhile.
+/// Maximum number of times that one cycle lists a zone that keeps changing concurrently.
 const MAX_ROUNDS: usize = 3;
 
-/// So many of the names that change together are logged.
+/// Maximum number of changed names that are logged per batch.
 const MAX_LOGGED: usize = 100;
 
-// === impl Publisher ===
-
 impl<P: Provider> Publisher<P> {
-    /// Brings a zone in line with wishes. The `waiting` names, of any zone, have no address yet.
+    /// Brings a zone in line with the `desired` records. `waiting` lists the names, in any zone,
+    /// that have no address yet.
     pub(super) async fn reconcile(
         &mut self,
         zone: &mut ManagedZone,
@@ -63,7 +62,7 @@ impl<P: Provider> Publisher<P> {
             keep_pointers(&mut planned, waiting);
             zone.is_known |= planned.owned > 0;
             zone.owned_names = std::mem::take(&mut planned.owned_names);
-            // A change may be made although its answer is lost.
+            // A change may be applied even if its response is lost.
             let written = planned
                 .changes
                 .iter()
@@ -98,7 +97,8 @@ impl<P: Provider> Publisher<P> {
         Ok(cycle)
     }
 
-    /// Has changes made. Says whether the zone is other than it was listed.
+    /// Applies the planned changes and records their outcomes. Returns `true` if the zone has
+    /// changed since it was listed.
     async fn apply_plan(
         &mut self,
         zone: &mut ManagedZone,

@@ -1,4 +1,4 @@
-//! What a publisher tells people: lines of the log, reports and gauges.
+//! A publisher's output: log lines, reports and gauges.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -30,16 +30,14 @@ use crate::report::NameStatusList;
 use crate::report::problems;
 use crate::report::problems::PublishDemand;
 
-// === impl Publisher ===
-
 impl<P: Provider> Publisher<P> {
-    /// Shows people the report of a zone.
+    /// Makes a zone's current report available to the console and the API.
     pub(super) fn store_report(&self, zone: &ManagedZone) {
         let key = (Arc::clone(&self.config.name), zone.apex.clone());
         self.reports.put(key, Arc::clone(&zone.report));
     }
 
-    /// Says what has happened to a name.
+    /// Logs a change that was applied.
     pub(super) fn log_applied(&self, zone: &Name, change: &NameChange) {
         let targets: Vec<String> = change.values().flat_map(|(_, set)| set.texts()).collect();
         let (publisher, op, targets) = (&*self.config.name, change.op(), targets.join(" "));
@@ -52,7 +50,7 @@ impl<P: Provider> Publisher<P> {
         tracing::info!(plugin = "publish", publisher, %zone, name = %change.name, %op, targets, old_targets, "published name changed");
     }
 
-    /// Says what would be done, if that is not what was said last.
+    /// Logs the changes that a dry run would make, unless they equal those logged last.
     pub(super) fn log_dry_run(&self, zone: &mut ManagedZone, planned: &ZonePlan) {
         if zone.dry_run_changes == planned.changes {
             return;
@@ -75,7 +73,7 @@ impl<P: Provider> Publisher<P> {
         zone.dry_run_changes.clone_from(&planned.changes);
     }
 
-    /// What people are told of each name. What has become of it is logged once.
+    /// Builds the report entry of each name, and logs a skipped name when its state changes.
     pub(super) fn name_statuses(
         &self,
         zone: &ManagedZone,
@@ -150,7 +148,7 @@ impl<P: Provider> Publisher<P> {
         tracing::warn!(plugin = "publish", publisher, %zone, %name, state, problem, hint, "name left alone: {why}");
     }
 
-    /// Brings the gauges up to date.
+    /// Updates the gauges from the current reports and schedules.
     pub(super) fn gauge(&mut self) {
         let publisher = &*self.config.name;
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
@@ -199,7 +197,7 @@ impl<P> Drop for Publisher<P> {
         let publisher = &*self.config.name;
         self.reports.remove(&self.config.name);
         self.families.legacy.records.sub(self.legacy_gauge_share);
-        // What is not there any more raises no alarm.
+        // Remove the gauges, so that a publisher that no longer exists triggers no alerts.
         for state in NameState::ALL {
             let labels = [publisher, &state.to_string()];
             drop(self.families.records.remove_label_values(&labels));
@@ -210,7 +208,8 @@ impl<P> Drop for Publisher<P> {
     }
 }
 
-/// Who wants each of some sorted names. The names of one source share their list.
+/// Returns the sources that want each of the sorted `names`. Names from the same single source
+/// share one list.
 fn sources(names: &[&Name], wanted: &DesiredBySource) -> Vec<Arc<Vec<String>>> {
     let empty = Arc::new(Vec::new());
     let mut all = vec![empty; names.len()];
@@ -233,7 +232,7 @@ fn sources(names: &[&Name], wanted: &DesiredBySource) -> Vec<Arc<Vec<String>>> {
     all
 }
 
-/// How each wanted name that is left alone is wanted.
+/// Determines how strongly each skipped name is requested.
 fn demands<'w>(
     desired: &[&'w DesiredRecord],
     skipped: &BTreeMap<Name, SkipReason>,
@@ -253,7 +252,7 @@ fn demands<'w>(
     demands
 }
 
-/// The names that are wanted both with addresses and as aliases.
+/// Returns the names that are desired both with addresses and as aliases.
 fn mixed_names<'w>(desired: &[&'w DesiredRecord]) -> BTreeSet<&'w Name> {
     let names = |is_alias: bool| {
         let is_meant = move |value: &Rdata| matches!(value, Rdata::Cname(_)) == is_alias;

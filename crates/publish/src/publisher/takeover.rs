@@ -1,6 +1,6 @@
 //! Requests to take over existing records.
 //!
-//! A request holds for one cycle. It must not stay in effect, or it would later take a record
+//! A request is valid for one cycle only. If it stayed in effect, it could later take over a record
 //! that the user has never seen.
 
 use std::collections::BTreeSet;
@@ -11,11 +11,11 @@ use tokio::sync::{mpsc, oneshot};
 use super::Publisher;
 use crate::provider::Provider;
 
-/// A handle that asks a running publisher to take records over.
+/// A handle for requesting that a running publisher take over records.
 #[derive(Clone, Debug)]
 pub struct TakeoverHandle(mpsc::Sender<TakeoverRequest>);
 
-/// The queue of a publisher's requests.
+/// A publisher's queue of takeover requests.
 pub(super) struct TakeoverQueue {
     sender: mpsc::Sender<TakeoverRequest>,
     pub(super) receiver: mpsc::Receiver<TakeoverRequest>,
@@ -29,8 +29,6 @@ pub(super) struct TakeoverRequest {
 
 const MAX_QUEUED: usize = 16;
 
-// === impl Takeovers ===
-
 impl TakeoverHandle {
     /// Takes over the records of a name, and returns when the publisher's report shows the
     /// result. Dropping the future withdraws a request that the publisher has not begun.
@@ -42,16 +40,12 @@ impl TakeoverHandle {
     }
 }
 
-// === impl Requests ===
-
 impl TakeoverQueue {
     pub(super) fn new() -> Self {
         let (sender, receiver) = mpsc::channel(MAX_QUEUED);
         Self { sender, receiver }
     }
 }
-
-// === impl Publisher ===
 
 impl<P: Provider> Publisher<P> {
     /// Returns a handle for takeovers while the publisher runs.

@@ -1,4 +1,4 @@
-//! What a publisher does from one look to the next.
+//! Tests of a publisher's behavior across cycles.
 
 use std::sync::Mutex;
 use std::sync::MutexGuard;
@@ -26,21 +26,17 @@ use crate::provider::ChangeOutcome;
 use crate::provider::NameLookups;
 use crate::rfc2136::update::DynamicUpdate;
 
-/// A server that hands over no zones. Clones are the same.
+/// A fake provider that allows no zone transfers. Clones share the zone.
 #[derive(Clone)]
 struct FakeProvider {
-    /// Its zone.
     model: Arc<Mutex<ModelZone>>,
-    /// Whether it fails.
     is_down: Arc<AtomicBool>,
-    /// Whether its answers to changes are lost.
+    /// Whether its responses to changes are lost.
     loses_responses: bool,
 }
 
-// === impl Server ===
-
 impl FakeProvider {
-    /// One that has these names as ours, each with an address.
+    /// Creates a provider at which we own these names, each with an address.
     fn with(names: &[Name]) -> Self {
         let mut model = ModelZone::new();
         let wanted: Vec<DesiredRecord> =
@@ -54,12 +50,11 @@ impl FakeProvider {
         }
     }
 
-    /// Its zone.
     fn model(&self) -> MutexGuard<'_, ModelZone> {
         self.model.lock().unwrap()
     }
 
-    /// Those of some names that have an address.
+    /// Returns those of `names` that have an address.
     fn has<'n>(&self, names: &'n [Name]) -> Vec<&'n Name> {
         let model = self.model();
         let has = |name: &&Name| model.0.contains_key(&((*name).clone(), Rtype::A));
@@ -109,7 +104,7 @@ impl Provider for FakeProvider {
     fn end_cycle(&mut self) {}
 }
 
-/// A publisher without `linger` that has just started, and its zone.
+/// Returns a new publisher without `linger`, and its zone.
 fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
     let second = Duration::from_secs(1);
     let config = PublisherConfig {
@@ -137,18 +132,17 @@ fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
     (publisher, zone)
 }
 
-/// Some names.
 fn names(prefix: &str, count: usize) -> Vec<Name> {
     let name = |n| format!("{prefix}{n}.example.org").parse().unwrap();
     (0..count).map(name).collect()
 }
 
-/// What one source wants.
+/// Builds the desired state of one source.
 fn wanted(source: &str, desired: Vec<DesiredRecord>) -> DesiredBySource {
     [(RecordSource::HostsFile(source.into()), desired.into())].into()
 }
 
-/// Brings the zone in line with names that are wanted, each with the same address.
+/// Reconciles the zone with the `wanted` names, all with the same address.
 async fn reconcile(
     publisher: &mut Publisher<FakeProvider>,
     zone: &mut ManagedZone,
@@ -189,7 +183,7 @@ async fn a_confirmation_covers_only_the_names_that_were_held() {
     server.is_down.store(true, Ordering::Relaxed);
     let failed = reconcile(&mut publisher, &mut zone, &second).await;
     assert!(failed.is_err());
-    // Meanwhile nobody wants the others any more either.
+    // Meanwhile the other names are no longer desired either.
     server.is_down.store(false, Ordering::Relaxed);
     for _ in 0..2 {
         reconcile(&mut publisher, &mut zone, &[]).await.unwrap();

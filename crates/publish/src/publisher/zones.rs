@@ -1,4 +1,4 @@
-//! Zones that the provider names.
+//! Discovery of zones from the provider.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +9,11 @@ use super::ManagedZone;
 use super::Publisher;
 use crate::provider::Provider;
 
-/// How often the provider is asked for its zones.
+/// The interval at which the provider is queried for its zones.
 const DISCOVERY_INTERVAL: Duration = Duration::from_hours(1);
 
-// === impl Publisher ===
-
 impl<P: Provider> Publisher<P> {
-    /// Asks the provider for its zones, if that is due.
+    /// Queries the provider for its zones, if discovery is due.
     pub(super) async fn discover_zones(&mut self) {
         let is_due =
             |it: &ManagedZone| self.is_scheduled(it) && it.schedule.due() <= Instant::now();

@@ -1,4 +1,4 @@
-//! The problems of publishers.
+//! The problems that publishers report to the problem registry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(crate) const OWNERSHIP_DROPPED: ProblemKind = ProblemKind::warning("publish_
 pub(crate) const NOT_PUBLISHED: ProblemKind = ProblemKind::notice("name_not_published");
 pub(crate) const NO_TRANSFER: ProblemKind = ProblemKind::info("publish_no_transfer");
 
-/// How long sources may take to load before that is reported as a problem.
+/// The time that sources may take to load before the delay is reported as a problem.
 pub const SOURCE_GRACE: Duration = Duration::from_secs(10);
 
 pub(crate) const CONTESTED_REMEDY: &str =
@@ -34,14 +34,15 @@ pub(crate) const OWNERSHIP_DROPPED_REMEDY: &str = "If the server behind a webhoo
 
 const PLUGIN: &str = "publish";
 
-/// How a name is wanted.
+/// The strength of the request to publish a name, which decides whether skipping it is a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PublishDemand {
-    /// No source wants it, so the publisher would delete it or leave it alone.
+    /// No source wants the name, so the publisher would delete it or leave it alone.
     None,
-    /// It is one of all names of the server, some of which are never meant to be published.
+    /// The name is included only because all of the server's names are, and some of those are never
+    /// meant to be published.
     AllNames,
-    /// A label or an annotation asks for it.
+    /// A label or an annotation requests the name.
     Explicit,
 }
 
@@ -70,8 +71,8 @@ pub(crate) fn no_transfer(zone: &Name, failure: &PublishError) -> Problem {
         .with_remedy(sentence(failure.hint()))
 }
 
-/// Returns what to do about a name that is left alone, or `None` if nothing needs to be done or
-/// the problem is one of the whole zone.
+/// Returns advice for a skipped name, or `None` if no action is needed or the problem affects the
+/// whole zone.
 pub(crate) fn remedy(
     name: &Name,
     (state, why): (NameState, &str),
@@ -120,7 +121,7 @@ pub(crate) fn remedy(
     })
 }
 
-/// Returns what to do about a name whose existing records a takeover would replace.
+/// Returns advice for a name whose existing records a takeover would replace.
 pub(crate) fn takeover_remedy(name: &Name, state: NameState) -> String {
     let quote = if name.is_wildcard() { "'" } else { "" };
     let command = format!(
@@ -139,9 +140,9 @@ pub(crate) fn takeover_remedy(name: &Name, state: NameState) -> String {
     }
 }
 
-/// Makes the problems of `reporter` those that the reports of all publishers show.
+/// Replaces the problems in `reporter` with those found in the reports of all publishers.
 ///
-/// The publishers write the log lines, because they log every failed attempt and every name.
+/// Nothing is logged here, because the publishers already log every failed attempt and every name.
 pub(crate) fn update(reporter: &ProblemReporter, reports: &BTreeMap<ReportKey, Arc<ZoneStatus>>) {
     let zones = |problem: fn(&ReportKey, &ZoneStatus) -> Option<Problem>| {
         let all = reports.iter();
@@ -270,7 +271,7 @@ fn count(report: &ZoneStatus, state: NameState) -> Option<usize> {
     Some(entries.filter(|entry| entry.state == state).count()).filter(|count| *count > 0)
 }
 
-/// The root stands for the zones that the provider has not named yet.
+/// Formats a zone for a message. The root represents the zones that have not been discovered yet.
 fn zone_text(zone: &Name) -> String {
     match zone.is_root() {
         true => "all zones".to_owned(),

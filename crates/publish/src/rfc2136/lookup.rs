@@ -1,4 +1,4 @@
-//! What is there of some names, where a server does not hand its zone over.
+//! Lookup of individual names, for servers that do not allow zone transfers.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -19,10 +19,11 @@ use super::session::query;
 use crate::ownership;
 use crate::provider::NameLookups;
 
-/// What wildcards above names have, by their names and types.
+/// A cache of the data of wildcard records, by name and type.
 type WildcardCache = BTreeMap<(Name, Rtype), BTreeSet<Vec<u8>>>;
 
-/// Looks names and their marks up. `soa` is an answer with the SOA of the zone.
+/// Queries the names and their ownership records, and builds a partial zone from them. `soa` is a
+/// response with the zone's SOA record.
 pub(super) async fn look_up(
     session: &mut UpdateSession,
     apex: &Name,
@@ -38,7 +39,8 @@ pub(super) async fn look_up(
                 continue;
             }
             let texts = query_records(session, ownership_name, Rtype::TXT).await?;
-            // Others may come from a wildcard. If they do not, the server refuses our mark.
+            // Other TXT records may come from a wildcard. If they do not, the server will reject
+            // our ownership record.
             let is_ownership_record = |record: &ReplyRecord| {
                 ownership::txt_text(&record.rdata).is_some_and(|text| text.contains("heritage="))
             };
@@ -52,7 +54,7 @@ pub(super) async fn look_up(
             if sets.is_empty() {
                 continue;
             }
-            // A name with a mark below it exists, and no wildcard answers for it.
+            // A name with an ownership record below it exists, so no wildcard applies to it.
             let is_synthesized = !has_ownership_record
                 && !name.is_wildcard()
                 && matches_wildcard(session, apex, name, &sets, &mut wildcards).await?;
@@ -68,7 +70,7 @@ pub(super) async fn look_up(
     Ok(packer.finish())
 }
 
-/// Whether a wildcard above a name has the same data.
+/// Returns whether a wildcard above `name` has the same data as `sets`.
 async fn matches_wildcard(
     session: &mut UpdateSession,
     apex: &Name,
@@ -102,7 +104,7 @@ async fn matches_wildcard(
     Ok(false)
 }
 
-/// The records of a name and type; none if there are none.
+/// Queries the records of a name and type. The list is empty if there are none.
 async fn query_records(
     session: &mut UpdateSession,
     name: &Name,
@@ -115,7 +117,7 @@ async fn query_records(
     }
 }
 
-/// The records of a name and type in an answer.
+/// Extracts the records of a name and type from the answer section.
 fn answer_records(message: &Message, name: &Name, rtype: Rtype) -> Vec<ReplyRecord> {
     let records = message.records().filter(|record| {
         record.section == Section::Answer

@@ -1,4 +1,5 @@
-//! A zone in few octets. It is kept between cycles, and answers no queries.
+//! A compact representation of a zone, which is cached between cycles and not used to answer
+//! queries.
 
 use portolan_proto::Class;
 use portolan_proto::Message;
@@ -14,29 +15,25 @@ use portolan_zone::TransferError;
 
 use crate::plan::ZoneContent;
 
-/// A zone as the planner reads it. Types that are neither published nor marks have no data.
+/// A compact copy of a zone for the planner. Data is stored only for publishable types and TXT.
 #[derive(Debug)]
 pub struct PackedZone {
-    /// The name of the zone.
     apex: Name,
     /// Owners in wire form, each followed by its RRset.
     octets: Vec<u8>,
-    /// Where each owner begins, where its RRset does, and where that ends.
+    /// For each RRset, the offsets of its owner, of its records and of its end.
     spans: Vec<[usize; 3]>,
 }
 
-/// Collects the records of a zone, in any order.
+/// Builds a `PackedZone` from records in any order.
 pub(super) struct ZonePacker {
-    /// Each record as an RRset of its own.
+    /// The records so far, each stored as a separate RRset.
     records: PackedZone,
-    /// The serial that a transfer has begun with.
+    /// The serial of the SOA record that began the transfer.
     serial: Option<[u8; 4]>,
 }
 
-// === impl Packed ===
-
 impl PackedZone {
-    /// A zone without records.
     fn new(apex: Name) -> Self {
         Self {
             apex,
@@ -45,7 +42,7 @@ impl PackedZone {
         }
     }
 
-    /// An owner and its RRset.
+    /// Returns the owner and the RRset of a span.
     fn at(&self, [begin, middle, end]: [usize; 3]) -> (&[u8], RrsetRef<'_>) {
         let part = |from, to| self.octets.get(from..to).unwrap_or_default();
         (part(begin, middle), RrsetRef::from_wire(part(middle, end)))
@@ -69,16 +66,13 @@ impl ZoneContent for PackedZone {
     fn rrsets(&self) -> Box<dyn Iterator<Item = (Name, RrsetRef<'_>)> + '_> {
         Box::new(self.spans.iter().map(|span| {
             let (owner, set) = self.at(*span);
-            // It was a name when it was packed.
+            // The name was valid when it was packed.
             (Name::from_wire(owner).unwrap_or_else(|_| Name::root()), set)
         }))
     }
 }
 
-// === impl Packer ===
-
 impl ZonePacker {
-    /// It has no records yet.
     pub(super) fn new(apex: Name) -> Self {
         Self {
             records: PackedZone::new(apex),
@@ -86,7 +80,7 @@ impl ZonePacker {
         }
     }
 
-    /// Takes the next message of a transfer, and says whether it was the last (RFC 5936 §2.2).
+    /// Adds the next message of a transfer. Returns whether it was the last one (RFC 5936 §2.2).
     pub(super) fn add_message(&mut self, message: &Message) -> Result<bool, TransferError> {
         if message.rcode() != Rcode::NOERROR {
             return Err(TransferError::Refused(message.rcode()));
@@ -109,12 +103,12 @@ impl ZonePacker {
         is_over.ok_or(TransferError::Malformed("a message has no answer records"))
     }
 
-    /// Returns the serial that the transfer has begun with.
+    /// Returns the serial of the SOA record that began the transfer.
     pub(super) fn serial(&self) -> Option<u32> {
         self.serial.map(u32::from_be_bytes)
     }
 
-    /// Whether the next record of a transfer ends it.
+    /// Returns whether this record ends the transfer.
     fn ends(&mut self, owner: &Name, rtype: Rtype, rdata: &[u8]) -> Result<bool, TransferError> {
         let is_soa = rtype == Rtype::SOA && *owner == self.records.apex;
         // RFC 1035 §3.3.13: the serial is the first of five numbers at the end.
@@ -136,7 +130,6 @@ impl ZonePacker {
         }
     }
 
-    /// Takes a record.
     pub(super) fn add(
         &mut self,
         owner: &Name,
@@ -165,7 +158,7 @@ impl ZonePacker {
         Ok(())
     }
 
-    /// The zone, without doubles and without what is outside of it.
+    /// Builds the zone, dropping duplicates and out-of-zone records.
     pub(super) fn finish(mut self) -> PackedZone {
         let mut spans = std::mem::take(&mut self.records.spans);
         let records = &self.records;

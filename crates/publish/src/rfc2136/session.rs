@@ -1,4 +1,4 @@
-//! A connection to a server, for one question at a time.
+//! A connection to an RFC 2136 server, with one request in flight at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,39 +29,35 @@ use super::UpdateServer;
 use super::packed::PackedZone;
 use super::packed::ZonePacker;
 
-/// A connection.
+/// A TCP or TLS connection to an RFC 2136 server that signs requests and verifies responses with
+/// TSIG.
 pub(super) struct UpdateSession {
-    /// Who is at the other end.
     server: UpdateServer,
-    /// The stream.
     stream: Box<dyn ByteStream>,
-    /// What messages are signed with.
+    /// The TSIG key, if any.
     key: Option<TsigKey>,
-    /// How long an answer may take.
+    /// The timeout for each send and each response.
     timeout: Duration,
-    /// Whether the server has accepted the key: what it refuses then is no fault of that.
+    /// Whether the server has accepted the key, so that later refusals are not blamed on it.
     is_key_accepted: bool,
 }
 
-/// A question on its way.
+/// A request that has been sent and awaits its responses.
 #[derive(Debug)]
 pub(super) struct PendingRequest {
-    /// Its id.
     id: u16,
-    /// What verifies the answers.
+    /// The TSIG state for verifying responses, if the request was signed.
     exchange: Option<TsigExchange>,
 }
 
-/// How long a transfer may take.
+/// The timeout for a whole zone transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// The error of a TSIG record for clocks that differ (RFC 8945 §3).
+/// The TSIG error code for clock skew (RFC 8945 §3).
 const BADTIME: [u8; 2] = 18_u16.to_be_bytes();
 
-// === impl Session ===
-
 impl UpdateSession {
-    /// Connects to the first of the addresses that a server has.
+    /// Resolves the server's host and connects to the first address that accepts.
     pub(super) async fn open(
         server: &UpdateServer,
         config: &Rfc2136Config,
@@ -85,7 +81,7 @@ impl UpdateSession {
         let stream = timeout(response_timeout, connecting).await;
         let stream =
             stream.map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??;
-        // Each message is written at once.
+        // Each message is written in one piece, so Nagle's algorithm would only add delay.
         stream.set_nodelay(true)?;
         let stream = match config.is_encrypted {
             true => {
@@ -117,8 +113,8 @@ impl UpdateSession {
         Ok(message)
     }
 
-    /// Why a server refuses a question without a word: some do that for a zone that they do not
-    /// have. Whoever has it tells everybody its SOA.
+    /// Diagnoses an unsigned refusal, which some servers also send for a zone that they do not
+    /// serve. A server that serves the zone answers an unsigned SOA query.
     async fn diagnose_refusal(&mut self, apex: &Name, refused: PublishError) -> PublishError {
         let key = self.key.take();
         let message = self.round_trip(query(apex, Rtype::SOA)).await;
@@ -164,7 +160,7 @@ impl UpdateSession {
         transferred.map_err(|_| PublishError::Timeout(self.server.to_string(), TRANSFER_TIMEOUT))?
     }
 
-    /// Asks a question that has one message for an answer.
+    /// Sends a request and receives its single response.
     pub(super) async fn round_trip(&mut self, octets: Vec<u8>) -> Result<Message, PublishError> {
         let mut request = self.send(octets).await?;
         self.receive(&mut request).await
@@ -190,7 +186,7 @@ impl UpdateSession {
         })
     }
 
-    /// Receives the next message that answers a question.
+    /// Receives and verifies the next response to `request`.
     async fn receive(&mut self, request: &mut PendingRequest) -> Result<Message, PublishError> {
         let reading = async {
             let length = self.stream.read_u16().await?;
@@ -210,7 +206,7 @@ impl UpdateSession {
         Ok(message)
     }
 
-    /// Verifies the signature of an answer, and takes it off.
+    /// Verifies a response's TSIG record and strips it from `octets`.
     fn verify(
         &self,
         request: &mut PendingRequest,
@@ -232,7 +228,7 @@ impl UpdateSession {
                 let ahead = clock.map(|clock| clock.saturating_sub(now.cast_signed()));
                 PublishError::ClockSkew(ahead.filter(|ahead| *ahead != 0))
             }
-            // Knot says so of a key that may not do what is asked.
+            // Knot reports an unknown key if the key lacks permission for the request.
             TsigVerifyError::UnknownKey(_) | TsigVerifyError::Unsigned
                 if self.is_key_accepted && is_refusal =>
             {
@@ -240,35 +236,32 @@ impl UpdateSession {
             }
             TsigVerifyError::UnknownKey(_) => PublishError::UnknownKey(name),
             TsigVerifyError::SecretMismatch(_) => PublishError::WrongSecret(name),
-            // PowerDNS refuses without a word.
+            // PowerDNS refuses without a TSIG record.
             TsigVerifyError::Unsigned if is_refusal => PublishError::KeyRefused(name, rcode),
             _ => PublishError::Unsigned,
         })
     }
 }
 
-// === impl Question ===
-
 impl PendingRequest {
-    /// Whether the last answer was signed, if it had to be.
+    /// Returns whether the last response was signed, or no signature was required.
     fn is_complete(&self) -> bool {
         self.exchange.as_ref().is_none_or(TsigExchange::is_complete)
     }
 }
 
-/// The serial in an answer with authority.
+/// Extracts the zone's serial from an authoritative SOA response.
 fn serial_of(message: &Message, apex: &Name) -> Result<u32, PublishError> {
     let serial = portolan_zone::serial_of(message, apex);
     serial.ok_or_else(|| PublishError::NotAuthoritative(apex.clone(), message.rcode()))
 }
 
-/// A question about a name and type.
+/// Builds a query with a random id.
 pub(super) fn query(name: &Name, rtype: Rtype) -> Vec<u8> {
     ResponseWriter::build_query(rand::random(), 0, name, rtype)
 }
 
-/// The time of a server that refuses a signature because of the time, in seconds since 1970
-/// (RFC 8945 §5.2.3).
+/// Extracts the server's time from a BADTIME response, in seconds since 1970 (RFC 8945 §5.2.3).
 fn server_time(message: &[u8]) -> Option<i64> {
     let found = TsigRecord::find(message).ok()??;
     let end: &[u8; 10] = found.rdata.last_chunk()?;
@@ -278,7 +271,7 @@ fn server_time(message: &[u8]) -> Option<i64> {
     ([e0, e1] == BADTIME).then_some(i64::from_be_bytes([0, 0, t0, t1, t2, t3, t4, t5]))
 }
 
-/// Begins TLS as RFC 9103 §7.1 and §7.2 ask for it: the protocol `dot`, and version 1.3.
+/// Performs the TLS handshake as RFC 9103 §7.1 and §7.2 require: ALPN `dot` and TLS 1.3.
 async fn encrypt(
     stream: TcpStream,
     server: &UpdateServer,

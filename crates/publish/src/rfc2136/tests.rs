@@ -1,4 +1,4 @@
-//! What is made of the answers of a server.
+//! Tests of how the RFC 2136 provider handles a server's responses.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
@@ -15,11 +15,10 @@ use crate::plan::plan;
 use crate::plan::tests::desired;
 use crate::plan::tests::settings;
 
-/// Where the question of a message begins.
 const HEADER_LENGTH: usize = 12;
 
-/// A publisher for a server of `example.org`, which answers each message with the code that
-/// `judge` gives.
+/// Starts a fake server for `example.org` that responds to each request with the code from
+/// `rcode_for`, and returns a provider for it.
 #[expect(clippy::disallowed_methods, reason = "it ends with its test")]
 async fn start_provider(
     rcode_for: impl Fn(&[u8]) -> Rcode + Send + Sync + 'static,
@@ -57,25 +56,22 @@ async fn start_provider(
     })
 }
 
-/// Whether a message is about a type.
+/// Returns whether a request's question has the type `rtype`.
 fn is_about(request: &[u8], rtype: Rtype) -> bool {
     let end = question_end(request);
     request[end - 4..end - 2] == rtype.0.to_be_bytes()
 }
 
-/// Whether a message changes something.
 fn is_update(request: &[u8]) -> bool {
     request[2] >> 3 == 5
 }
 
-/// Whether a message has a label.
 fn contains_label(request: &[u8], label: &str) -> bool {
     request
         .windows(label.len())
         .any(|part| part == label.as_bytes())
 }
 
-/// Where the question of a message ends.
 fn question_end(request: &[u8]) -> usize {
     let mut at = HEADER_LENGTH;
     while request[at] != 0 {
@@ -84,7 +80,7 @@ fn question_end(request: &[u8]) -> usize {
     at + 5
 }
 
-/// An answer, with an empty zone where that is asked for.
+/// Builds a response. SOA and AXFR queries get an empty zone.
 fn answer(request: &[u8], rcode: Rcode) -> Vec<u8> {
     let soa = (Rtype::SOA, vec![0; 22]);
     let ns = (Rtype::NS, b"\x02ns\0".to_vec());
@@ -95,7 +91,7 @@ fn answer(request: &[u8], rcode: Rcode) -> Vec<u8> {
         _ => vec![],
     };
     let code = u8::try_from(rcode.0).unwrap();
-    // A response with authority.
+    // An authoritative response.
     let [high, low, flags, ..] = *request else {
         panic!("{request:?}");
     };
@@ -112,13 +108,13 @@ fn answer(request: &[u8], rcode: Rcode) -> Vec<u8> {
     answer
 }
 
-/// The octets of a record that deletes an RRset of `app`, or all of them.
+/// Returns the start of the update record that deletes an RRset of `app`, or all of them for `ANY`.
 fn deletion(rtype: Rtype) -> Vec<u8> {
     let name: Name = "app.example.org".parse().unwrap();
     [name.as_wire(), &rtype.0.to_be_bytes(), &[0, 255]].concat()
 }
 
-/// The changes that make names in an empty zone.
+/// Plans the creation of these names in an empty zone.
 fn changes(labels: &[&str]) -> Vec<NameChange> {
     let name = |label: &&str| format!("{label}.example.org").parse().unwrap();
     let wanted = labels.iter().flat_map(|label| desired(&name(label), "A 1"));
@@ -167,7 +163,7 @@ async fn a_refused_name_is_no_failure_if_others_were_accepted() {
     for (labels, is_known, outcomes) in [
         (&["bad"][..], true, &[refused()][..]),
         (&["bad", "good"], false, &[refused(), ChangeOutcome::Done]),
-        // The key may not change anything, as far as anybody can tell.
+        // It looks as if the key may not change anything.
         (&["bad"], false, &[]),
     ] {
         let applied = server.apply(&apex, &changes(labels), is_known).await;
@@ -259,7 +255,7 @@ async fn a_whole_name_is_deleted_only_if_the_zone_was_transferred() {
         };
         let found = (deletes(Rtype::ANY), deletes(Rtype::A));
         assert_eq!(found, (is_listed, !is_listed));
-        // A server that signs the zone may need to be told of the alias again.
+        // A server that signs the zone may need the alias to be sent again.
         let again: Vec<Vec<u8>> = updates.try_iter().collect();
         assert_eq!(again.len(), usize::from(!is_listed));
         let alias = [&Rtype::CNAME.0.to_be_bytes()[..], &[0, 1]].concat();

@@ -1,7 +1,7 @@
-//! Changes as messages that prove what they change (RFC 2136).
+//! Encodes changes as dynamic updates with prerequisites (RFC 2136).
 //!
-//! Each says first what has to be true: the marks that we have seen are still there, and
-//! where something new comes, nothing is. The server does all of a message or nothing of it.
+//! The prerequisites require that the ownership records that we saw are still there, and that
+//! nothing exists where a record is created. The server applies each message atomically.
 
 use std::collections::BTreeSet;
 
@@ -13,16 +13,15 @@ use crate::ownership;
 use crate::plan::NameChange;
 use crate::plan::RrsetChange;
 
-/// What is asked of a server.
+/// The prerequisites and operations of an RFC 2136 update message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DynamicUpdate {
-    /// What has to be true.
     pub(crate) prerequisites: Vec<Prerequisite>,
-    /// What is done, in this order.
+    /// The operations, in the order in which they are applied.
     pub(crate) edits: Vec<UpdateOperation>,
 }
 
-/// Something that has to be true (RFC 2136 §2.4).
+/// A condition that must hold for an update to be applied (RFC 2136 §2.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Prerequisite {
     /// The name has no records at all.
@@ -33,21 +32,21 @@ pub(crate) enum Prerequisite {
     Texts(Name, Vec<Box<[u8]>>),
 }
 
-/// Something that is done (RFC 2136 §2.5).
+/// One operation in the update section (RFC 2136 §2.5).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum UpdateOperation {
-    /// A record is added. An alias takes the place of the one that is there.
+    /// Adds a record. A CNAME record replaces the existing one.
     Add(Name, Rtype, u32, Vec<u8>),
-    /// All records of a name go.
+    /// Deletes all records of a name.
     DeleteName(Name),
-    /// All records of a name and type go.
+    /// Deletes an RRset.
     DeleteSet(Name, Rtype),
-    /// One TXT record goes.
+    /// Deletes one TXT record.
     DeleteText(Name, Box<[u8]>),
 }
 
-/// The types that may not be beside an alias; A and AAAA come to them where they are not
-/// ours.
+/// The types that must be absent before a CNAME record is created. A and AAAA are added unless they
+/// are ours.
 const CNAME_CONFLICTS: [Rtype; 18] = [
     Rtype::TXT,
     Rtype::MX,
@@ -69,13 +68,10 @@ const CNAME_CONFLICTS: [Rtype; 18] = [
     Rtype::SPF,
 ];
 
-/// The types of addresses.
 const ADDRESS_TYPES: [Rtype; 2] = [Rtype::A, Rtype::AAAA];
 
-// === impl Update ===
-
 impl DynamicUpdate {
-    /// What makes a change.
+    /// Builds the update that applies `change`.
     pub(crate) fn from_change(change: &NameChange, owner: &str) -> Self {
         let mut update = Self::default();
         update.require_ownership(change);
@@ -104,7 +100,8 @@ impl DynamicUpdate {
                 let others = missing.chain([&alias.rtype]);
                 let none = others.map(|rtype| Prerequisite::NoSet(name.clone(), *rtype));
                 update.prerequisites.extend(none);
-                // A server that signs the zone loses the alias if only the addresses go.
+                // A server that signs the zone drops the alias if only the address RRsets are
+                // deleted.
                 update.edits.push(UpdateOperation::DeleteName(name.clone()));
             } else {
                 update
@@ -122,7 +119,7 @@ impl DynamicUpdate {
             let none = none.map(|rtype| Prerequisite::NoSet(name.clone(), rtype));
             update.prerequisites.extend(none);
         }
-        // What goes makes room for what comes.
+        // Deletions come first, to make room for the additions.
         for part in change.parts.iter().filter(|part| part.after.is_none()) {
             if part.before.is_some() && !replaces_addresses {
                 let gone = UpdateOperation::DeleteSet(name.clone(), part.rtype);
@@ -139,7 +136,8 @@ impl DynamicUpdate {
         update
     }
 
-    /// Asks for the marks that were seen, and for none where one is to come.
+    /// Adds prerequisites that the ownership records we saw are unchanged, and that none exists
+    /// where we create one.
     fn require_ownership(&mut self, change: &NameChange) {
         let proofs = change.parts.iter().filter_map(|part| part.proof.as_ref());
         let mut seen = BTreeSet::new();
@@ -159,7 +157,7 @@ impl DynamicUpdate {
         self.prerequisites.extend(free);
     }
 
-    /// Writes what a part is to have, and its mark.
+    /// Adds the operations that write the desired RRset and its ownership record.
     fn write_rrset(&mut self, name: &Name, part: &RrsetChange, owner: &str) {
         let Some(after) = &part.after else {
             return;
@@ -184,11 +182,13 @@ impl DynamicUpdate {
         self.edits.extend(ownership);
     }
 
-    /// Deletes only our RRsets where the whole name would go: if the zone was not listed, the
-    /// name may have others of any type. `change` is what this update makes.
+    /// Replaces the deletion of a whole name with deletions of only our RRsets, because a zone that
+    /// was not listed may have other types at that name. `change` is the change that this update
+    /// applies.
     ///
-    /// Knot DNS ignores an alias that comes in the same message, beside the signatures of what
-    /// goes. So there is another update to send, which makes the alias if nothing is there.
+    /// Knot DNS ignores a CNAME record added in the same message, since it conflicts with the
+    /// signatures of the deleted records. The returned follow-up update creates the alias if the
+    /// name is empty.
     pub(crate) fn narrow_deletion(&mut self, change: &NameChange) -> Option<Self> {
         let is_whole = |edit: &UpdateOperation| matches!(edit, UpdateOperation::DeleteName(_));
         let index = self.edits.iter().position(is_whole)?;
@@ -203,20 +203,20 @@ impl DynamicUpdate {
         })
     }
 
-    /// Appends another one: the server does both or neither.
+    /// Merges another update into this one, so that the server applies both or neither.
     pub(crate) fn append(&mut self, other: Self) {
         self.prerequisites.extend(other.prerequisites);
         self.edits.extend(other.edits);
     }
 
-    /// How many octets it takes in a message.
+    /// Returns the encoded size of the update's records, in octets.
     pub(crate) fn len(&self) -> usize {
         let mut octets = Vec::new();
         self.write(&mut octets);
         octets.len()
     }
 
-    /// The message for a zone.
+    /// Encodes the update as a message for the zone `apex`.
     pub(crate) fn message(&self, id: u16, apex: &Name) -> Vec<u8> {
         let prerequisites = self
             .prerequisites
@@ -239,7 +239,6 @@ impl DynamicUpdate {
         octets
     }
 
-    /// Writes its records.
     fn write(&self, out: &mut Vec<u8>) {
         for prerequisite in &self.prerequisites {
             match prerequisite {
@@ -271,7 +270,6 @@ impl DynamicUpdate {
     }
 }
 
-/// Appends a record.
 fn push(out: &mut Vec<u8>, name: &Name, rtype: Rtype, class: Class, ttl: u32, rdata: &[u8]) {
     out.extend_from_slice(name.as_wire());
     out.extend_from_slice(&rtype.0.to_be_bytes());

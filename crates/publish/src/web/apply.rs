@@ -1,4 +1,4 @@
-//! Making changes in batches, so that a name that the provider refuses costs no other name.
+//! Applies changes in batches, so that a name that the provider refuses does not block other names.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use crate::error::PublishError;
 use crate::plan::{ChangeOp, NameChange, OwnershipMode};
 use crate::provider::ChangeOutcome;
 
-/// What the writes of one plan have shown about the provider.
+/// The progress of applying one plan, and the evidence that it gives about the provider's health.
 #[derive(Default)]
 pub(super) struct ApplyProgress {
-    /// The outcomes of the first changes, in their order.
+    /// The outcomes of the changes handled so far, in order.
     pub(super) outcomes: Vec<ChangeOutcome>,
-    /// The listing after the last write that a webhook refused.
+    /// The listing fetched after the last write that a webhook refused.
     relisted: Option<ListedRecords>,
-    /// Whether the provider has made a write, or a part of one.
+    /// Whether the provider has applied any write, even partly.
     has_written: bool,
     /// Whether a failed request has left changes that no successful request has followed.
     is_uncommitted: bool,
@@ -29,22 +29,20 @@ pub(super) struct ApplyProgress {
     lost: usize,
 }
 
-/// After this many consecutive names are refused, the others wait for the next cycle.
+/// The number of consecutively refused names after which the rest wait for the next cycle.
 const MAX_CONSECUTIVE_REFUSALS: usize = 16;
 
 /// After this many consecutive names are lost, the webhook seems to delete but not to create.
 const MAX_LOST: usize = 3;
 
-/// How long a name is remembered that got an error while other writes succeeded.
+/// The time for which a name is remembered that failed while other writes succeeded.
 const REJECTED_RETENTION: Duration = Duration::from_hours(2);
 
-// === impl Web ===
-
 impl HttpProvider {
-    /// Makes changes, and tells an outage of the provider from the refusal of single names.
+    /// Applies changes, and distinguishes a provider outage from the refusal of single names.
     ///
-    /// A webhook answers 500 to both. It counts as an outage if nothing was written and several
-    /// names have failed that are not known to be rejected.
+    /// A webhook responds with 500 in both cases. It is considered an outage if nothing was written
+    /// and several names failed that are not already known to be rejected.
     pub(super) async fn apply_changes(
         &mut self,
         zone: &Name,
@@ -80,7 +78,7 @@ impl HttpProvider {
         result
     }
 
-    /// Makes changes in batches, and halves a batch until each name that fails stands alone.
+    /// Applies changes in batches, bisecting a failed batch until each failing name is isolated.
     async fn change_in_batches(
         &mut self,
         zone: &Name,
@@ -122,7 +120,7 @@ impl HttpProvider {
             if outcome != ChangeOutcome::Done
                 && matches!(&self.api, ProviderApi::Cloudflare(api) if api.is_full)
             {
-                // Asking for each further name would use up the account's requests.
+                // Trying each further name would use up the account's rate limit.
                 full = Some(outcome.clone());
             }
             run.outcomes.extend(batch.iter().map(|_| outcome.clone()));
@@ -178,9 +176,9 @@ impl HttpProvider {
         Ok(outcome)
     }
 
-    /// Makes the steps of a batch. A webhook that refuses them may have made some, so the zone
-    /// is listed again, and further attempts go by that listing. A name that is refused when it
-    /// `is_alone` gets back what it had.
+    /// Executes the steps of a batch. A webhook that refuses them may have applied some, so the
+    /// zone is listed again and further attempts use that listing. If the batch `is_alone`, meaning
+    /// a single name, a refusal is rolled back.
     async fn attempt(
         &mut self,
         zone: &Name,
@@ -245,7 +243,8 @@ impl HttpProvider {
             .any(|it| progress(it) == StepProgress::Overtaken)
     }
 
-    /// Notes what a change is about to send: it may be made although its answer is lost.
+    /// Records the values that a change is about to send, since it may be applied even if the
+    /// response is lost.
     fn record_pending(&mut self, zone: &Name, change: &NameChange) {
         let memory = self.memory.entry(zone.clone()).or_default();
         memory.unlisted.note(change, false);

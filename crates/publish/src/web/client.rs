@@ -1,4 +1,5 @@
-//! Requests in JSON: one at a time, bounded, and none while the provider wants a pause.
+//! A JSON client for provider APIs that sends one request at a time, limits response sizes and
+//! respects rate limits.
 
 use std::io;
 use std::sync::Arc;
@@ -22,88 +23,81 @@ use tokio_util::task::TaskTracker;
 
 use crate::error::PublishError;
 
-/// Sends requests to one provider.
+/// An HTTP client for the JSON API of one provider.
 pub struct ApiClient {
-    /// Where to.
     endpoint: ApiEndpoint,
-    /// Who we are there.
     token: Option<ApiToken>,
-    /// How long an exchange may take.
+    /// The timeout for one request and its response.
     timeout: Duration,
-    /// Where connections run.
+    /// Tracks the connection tasks.
     tasks: TaskTracker,
-    /// Whom it trusts, once that has been read.
+    /// The TLS configuration, loaded on first use.
     tls: Option<Arc<ClientConfig>>,
-    /// The media type of requests and answers.
+    /// The media type of requests and responses.
     pub(super) media_type: &'static str,
     /// Whether 500 in response to a POST may be the refusal of a record.
     pub(super) refuses_with_500: bool,
-    /// Until when the provider refuses requests.
+    /// The end of the pause that the provider imposed with a 429 response.
     blocked_until: Instant,
-    /// Until when requests wait, because few are left.
+    /// The end of the voluntary pause taken when the rate limit is nearly used up.
     paused_until: Instant,
-    /// Whether the last write was put off for that.
+    /// Whether the last write was postponed because of `paused_until`.
     has_yielded: bool,
 }
 
-/// Where an API is.
+/// The base URL of a provider's API.
 #[derive(Clone, Debug)]
 pub struct ApiEndpoint {
-    /// The server.
+    /// The host and port.
     pub server: HostPort,
-    /// Whether it is spoken to over TLS.
+    /// Whether connections use TLS.
     pub is_encrypted: bool,
-    /// What all paths begin with, without a final slash.
+    /// The prefix of all paths, without a final slash.
     pub path: String,
 }
 
-/// A bearer token. It cannot be printed.
+/// A bearer token for a provider's API. It implements neither `Debug` nor `Display`, to keep it out
+/// of logs.
 pub struct ApiToken {
-    /// The secret.
+    /// The token's current value.
     pub secret: String,
-    /// Reads it again, where it is kept in a file.
+    /// Reloads the token, if it is stored in a file.
     pub reread: Arc<dyn Fn() -> Option<String> + Send + Sync>,
 }
 
-/// A success, or a refusal of what was asked.
+/// An HTTP response that is either a success or a refusal of that particular request.
 pub(super) struct ApiResponse {
-    /// Its status.
     pub(super) status: StatusCode,
-    /// Its header fields.
     headers: HeaderMap,
-    /// Its body, if that is JSON.
+    /// The parsed body, if it is JSON.
     pub(super) body: Option<Value>,
-    /// The length of the body.
+    /// The length of the body, in octets.
     octets: usize,
-    /// Status and reasons for people, without the token.
+    /// The status and error messages as human-readable text, with the token redacted.
     pub(super) message: String,
 }
 
-/// Most octets of a body, and of all pages of a list.
+/// Maximum size of a response body, and of all pages of a list together.
 const MAX_BODY_OCTETS: usize = 64 << 20;
 
-/// Most items of a list.
 const MAX_LIST_ITEMS: usize = 200_000;
 
-/// Most pages of a list.
 const MAX_PAGES: usize = 1_000;
 
-/// Most characters of a provider's message that are shown.
+/// Maximum number of characters shown of a provider's error message.
 const MAX_MESSAGE_CHARS: usize = 300;
 
-/// How long nothing is sent after a 429 that does not say how long.
+/// The pause after a 429 response without `Retry-After`.
 const DEFAULT_PAUSE: Duration = Duration::from_mins(5);
 
-/// The longest pause that a provider can ask for.
+/// The longest pause that a provider can impose.
 const MAX_PAUSE: Duration = Duration::from_hours(1);
 
-/// So many requests are left to the other programs of an account.
+/// The number of requests in the rate limit that are left for other programs using the account.
 const RESERVED_REQUESTS: u64 = 20;
 
-// === impl Client ===
-
 impl ApiClient {
-    /// Nothing is sent yet.
+    /// Creates a client without connecting.
     pub fn new(
         endpoint: ApiEndpoint,
         token: Option<ApiToken>,
@@ -125,8 +119,9 @@ impl ApiClient {
         }
     }
 
-    /// Ends the cycle before a write if few requests are left: after the pause its listing
-    /// would be old. The next write goes, or other programs could starve this one.
+    /// Ends the cycle before a write if the rate limit is nearly used up, because the listing would
+    /// be stale after the pause. The next write is always allowed, so that other programs cannot
+    /// starve this one.
     pub(super) fn may_write(&mut self) -> Result<(), PublishError> {
         let left = self.paused_until.saturating_duration_since(Instant::now());
         self.has_yielded = !left.is_zero() && !self.has_yielded;
@@ -136,13 +131,13 @@ impl ApiClient {
         }
     }
 
-    /// Asks for something that has to be there.
+    /// Sends a GET request, and fails unless the response is a success.
     pub(super) async fn get(&mut self, path: &str) -> Result<ApiResponse, PublishError> {
         self.send(Method::GET, path, None).await?.success()
     }
 
-    /// Reads all pages of a list whose `path` has a query. `open` gives the items of a page
-    /// and the number of all; `read` makes something of an item.
+    /// Fetches all pages of a list. `path` must already have a query string. `open` extracts a
+    /// page's items and the total count, and `read` converts one item.
     pub(super) async fn pages<T>(
         &mut self,
         path: &str,
@@ -176,7 +171,8 @@ impl ApiClient {
         Err(PublishError::Malformed("the list is too long"))
     }
 
-    /// Sends a request. What would happen to any other one as well is a failure.
+    /// Sends a request. Errors that would affect any request, such as a bad token, are returned as
+    /// `Err`.
     pub(super) async fn send(
         &mut self,
         method: Method,
@@ -204,14 +200,15 @@ impl ApiClient {
         match answer.status.as_u16() {
             401 | 403 if self.token.is_none() => Err(PublishError::NoApi(answer.message)),
             401 => Err(self.reload_token(PublishError::Token(answer.message)).await),
-            // Cloudflare has this code for a missing right too, and says "Unauthorized" then.
+            // Cloudflare also uses this code for a missing permission, with the message
+            // "Unauthorized".
             403 if answer.has_code(&[9109]) && !answer.message.contains("Unauthorized") => {
                 Err(self.reload_token(PublishError::Token(answer.message)).await)
             }
             403 => Err(self
                 .reload_token(PublishError::Forbidden(answer.message))
                 .await),
-            // Cloudflare's word for a token that does not look like one.
+            // Cloudflare's code for a malformed token.
             400 if answer.has_code(&[6003]) => {
                 Err(self.reload_token(PublishError::Token(answer.message)).await)
             }
@@ -231,7 +228,7 @@ impl ApiClient {
         }
     }
 
-    /// Where connections go.
+    /// Returns the address to connect to, loading the TLS configuration on first use.
     fn address(&mut self) -> Result<ServerEndpoint, PublishError> {
         if self.endpoint.is_encrypted && self.tls.is_none() {
             self.tls = Some(Arc::new(crate::tls::tls_config(None)?));
@@ -243,7 +240,7 @@ impl ApiClient {
         })
     }
 
-    /// One request and its answer. The connection ends with it, also if it is cancelled.
+    /// Performs one request on a new connection, which is closed afterwards or on cancellation.
     async fn exchange(
         &self,
         address: ServerEndpoint,
@@ -294,7 +291,7 @@ impl ApiClient {
         })
     }
 
-    /// Why there is no answer.
+    /// Converts a transport error into a publishing error.
     fn failure(&self, error: HttpError) -> PublishError {
         match error {
             HttpError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -309,7 +306,7 @@ impl ApiClient {
         }
     }
 
-    /// Looks whether the token has been replaced, after a `failure` that may be its fault.
+    /// Reloads the token in case it has been rotated, and returns `failure` unchanged.
     async fn reload_token(&mut self, failure: PublishError) -> PublishError {
         if let Some(token) = &mut self.token {
             let reread = Arc::clone(&token.reread);
@@ -321,10 +318,8 @@ impl ApiClient {
     }
 }
 
-// === impl Answer ===
-
 impl ApiResponse {
-    /// The answer, if it is a success.
+    /// Returns the response if its status is a success, and an error otherwise.
     pub(super) fn success(self) -> Result<Self, PublishError> {
         match self.status.is_success() {
             true => Ok(self),
@@ -332,12 +327,11 @@ impl ApiResponse {
         }
     }
 
-    /// A header field.
     pub(super) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
 
-    /// What a JSON pointer leads to in the body; null if nothing.
+    /// Returns the value at a JSON pointer in the body, or null if there is none.
     pub(super) fn at(&self, pointer: &str) -> &Value {
         self.body
             .as_ref()
@@ -345,7 +339,7 @@ impl ApiResponse {
             .unwrap_or(&Value::Null)
     }
 
-    /// Whether its first error has one of these codes.
+    /// Returns whether the first error in the body has one of these codes.
     pub(super) fn has_code(&self, codes: &[u64]) -> bool {
         self.at("/errors/0/code")
             .as_u64()
@@ -353,14 +347,14 @@ impl ApiResponse {
     }
 }
 
-/// Reads JSON, unless it has so many parts that its tree would dwarf its text.
+/// Parses JSON, unless it has so many elements that the tree would be far larger than the text.
 fn parse(octets: &[u8]) -> Option<Value> {
     let count = |signs: &[u8]| octets.iter().filter(|it| signs.contains(it)).count();
     let is_modest = count(b"{") <= MAX_LIST_ITEMS && count(b",[") <= 5 * MAX_LIST_ITEMS;
     is_modest.then(|| serde_json::from_slice(octets).ok())?
 }
 
-/// Appends the messages of an error, and of the first one within it.
+/// Appends the messages of a JSON error and of its first nested error.
 fn append_reasons(error: &Value, message: &mut String) {
     for text in ["message", "description"]
         .iter()
@@ -377,7 +371,8 @@ fn append_reasons(error: &Value, message: &mut String) {
     }
 }
 
-/// How long to wait after a field such as `"default";r=5;t=30`: requests left, and seconds.
+/// Returns the pause required by a `RateLimit` header such as `"default";r=5;t=30` (requests left,
+/// seconds), or `None` if enough requests are left.
 fn pause(field: &str) -> Option<Duration> {
     let number = |key: &str| {
         field

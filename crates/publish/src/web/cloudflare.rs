@@ -1,4 +1,4 @@
-//! Cloudflare: an object for each value, changed in batches that are transactions.
+//! The Cloudflare API, which has one object per value and applies batches as transactions.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -23,31 +23,30 @@ use crate::plan::OwnershipMode;
 use crate::plan::PlanSettings;
 use crate::provider::ChangeOutcome;
 
-/// An account at Cloudflare.
+/// The client state for one Cloudflare account.
 pub struct CloudflareApi {
-    /// The ids that the configuration gives.
+    /// The zone ids from the configuration.
     given: BTreeMap<Name, String>,
-    /// The ids that were looked up.
+    /// The zone ids that were looked up.
     found: BTreeMap<Name, String>,
-    /// What stands in comments, behind a mark.
+    /// The configured comment for records, which follows the ownership text if there is one.
     comment: String,
-    /// Whether the last batch was refused because the zone has no room.
+    /// Whether the last batch was refused because the zone's record quota is exhausted.
     pub(super) is_full: bool,
 }
 
-/// Most operations of a batch in a free zone.
+/// Maximum number of operations per batch on the free plan.
 pub(super) const MAX_OPERATIONS: usize = 200;
 
-/// Codes for a zone that is not as it was listed: a record is gone, clashes, or is there.
+/// The error codes that mean the zone has changed since it was listed: a record is missing,
+/// conflicts or already exists.
 const OUTDATED_CODES: [u64; 5] = [81_044, 81_053, 81_054, 81_057, 81_058];
 
-/// The code for a zone without room.
+/// The error code for an exhausted record quota.
 const ZONE_FULL_CODE: u64 = 81_045;
 
-// === impl Cloudflare ===
-
 impl CloudflareApi {
-    /// An account, of which the ids of some zones may be `given`.
+    /// Creates the state for an account. `given` holds the zone ids that are configured.
     pub fn new(given: BTreeMap<Name, String>, comment: String) -> Self {
         Self {
             given,
@@ -57,7 +56,8 @@ impl CloudflareApi {
         }
     }
 
-    /// The active zones that the token shows: another would take names from its parent.
+    /// Lists the active zones that the token can see. An inactive zone would take names away from
+    /// its parent.
     pub(super) async fn zones(
         &mut self,
         client: &mut ApiClient,
@@ -71,12 +71,12 @@ impl CloudflareApi {
         Ok(self.found.keys().cloned().collect())
     }
 
-    /// Where the records of a zone are.
+    /// Returns the API path of a zone's records, looking up the zone id if necessary.
     async fn path(&mut self, client: &mut ApiClient, apex: &Name) -> Result<String, PublishError> {
         if !self.given.contains_key(apex) && !self.found.contains_key(apex) {
             let path = format!("/zones?name={}&per_page=50", bare(apex));
             let zones = client.pages(&path, parse_page, parse_zone).await?;
-            // Several accounts can have a zone, and one of them has it active.
+            // Several accounts can have the same zone, but it is active in only one.
             let named = zones.into_iter().filter(|(_, (name, _))| name == apex);
             self.found.extend(named.max().map(|(_, zone)| zone));
         }
@@ -85,7 +85,6 @@ impl CloudflareApi {
         Ok(format!("/zones/{id}/dns_records"))
     }
 
-    /// The records of a zone.
     pub(super) async fn list(
         &mut self,
         client: &mut ApiClient,
@@ -97,9 +96,9 @@ impl CloudflareApi {
             false => parse_page(answer),
         };
         let listed = client.pages(&path, open, record).await;
-        // A zone that was made anew has another id.
+        // A zone that was recreated has a new id.
         let listed = listed.inspect_err(|_| drop(self.found.remove(apex)))?;
-        // With the id of another zone, our names would be made below that one.
+        // With the id of another zone, our names would be created below that zone.
         match listed.iter().all(|((name, _), _)| name.is_within(apex)) {
             true => Ok(listed),
             false => Err(PublishError::UnknownZone(format!(
@@ -109,7 +108,7 @@ impl CloudflareApi {
         }
     }
 
-    /// Makes all steps or none.
+    /// Executes the steps in one transaction.
     pub(super) async fn write(
         &mut self,
         client: &mut ApiClient,
@@ -132,8 +131,8 @@ impl CloudflareApi {
     }
 }
 
-/// The body of a batch. Objects are changed in place, since deletions and additions reach
-/// Cloudflare's servers one by one. A patch keeps tags and settings, which a put would reset.
+/// Builds the body of a batch request. Objects are changed in place, since deletions and additions
+/// reach Cloudflare's servers one by one. A patch keeps tags and settings, which a put would reset.
 fn batch(steps: &[WriteStep], comment: impl Fn(&str) -> String) -> Value {
     let [mut deletes, mut patches, mut posts] = [const { Vec::new() }; 3];
     for step in steps {
@@ -144,7 +143,7 @@ fn batch(steps: &[WriteStep], comment: impl Fn(&str) -> String) -> Value {
             .filter(|record| !record.values.iter().any(|it| step.values.contains(it)));
         for value in &step.values {
             let same = step.before.iter().find(|it| it.values.contains(value));
-            // Somebody else's text, beside a mark that goes.
+            // An unrelated TXT record next to an ownership record that is being deleted.
             if same.is_some() && *rtype == Rtype::TXT {
                 continue;
             }
@@ -175,8 +174,8 @@ fn batch(steps: &[WriteStep], comment: impl Fn(&str) -> String) -> Value {
     json!({ "deletes": deletes, "patches": patches, "posts": posts })
 }
 
-/// Returns the comment for a record that has the comment `old`. A note in it stays, and the
-/// `configured` text is only used where there is none.
+/// Returns the new comment for a record whose comment is `old`. An existing note is kept, and the
+/// `configured` text is used only if there is none.
 fn comment(old: &str, configured: &str, settings: &PlanSettings) -> String {
     if settings.ownership != OwnershipMode::Comment {
         return if old.is_empty() { configured } else { old }.to_owned();
@@ -194,7 +193,7 @@ fn comment(old: &str, configured: &str, settings: &PlanSettings) -> String {
     }
 }
 
-/// The items of a page, and the number of all.
+/// Extracts the items of a page and the total item count.
 fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError> {
     let mut answer = answer.success()?;
     if *answer.at("/success") == false {
@@ -205,7 +204,8 @@ fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError>
     Ok((items.map(Value::take).unwrap_or_default(), total))
 }
 
-/// Whether a zone is active; its name and its id, which becomes a part of paths.
+/// Parses a zone into whether it is active, its name and its id. The id is validated because it
+/// becomes part of paths.
 fn parse_zone(item: &Value) -> Option<(bool, (Name, String))> {
     let id = item["id"]
         .as_str()
@@ -217,7 +217,7 @@ fn parse_zone(item: &Value) -> Option<(bool, (Name, String))> {
     ))
 }
 
-/// A record.
+/// Parses one record object of a listing.
 fn record(item: &Value) -> Option<(RrsetKey, ListedRecord)> {
     let key = (
         listing::name(item["name"].as_str()?)?,

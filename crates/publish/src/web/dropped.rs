@@ -1,4 +1,5 @@
-//! Marks that a provider accepts and does not store, as a firewall without TXT records does.
+//! Detects ownership records that a provider accepts but does not store, as a firewall without TXT
+//! support does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,19 +9,18 @@ use super::listing::{self, ListedRecords, RrsetKey};
 use crate::ownership::OwnershipNames;
 use crate::plan::NameChange;
 
-/// The RRsets of a zone whose marks were written but have not been listed.
+/// The RRsets of a zone whose ownership records were written but have not appeared in a listing.
 #[derive(Debug, Default)]
 pub(super) struct UnlistedOwnership {
     /// The values that each RRset may have while it is ours.
     values: BTreeMap<RrsetKey, BTreeSet<Rdata>>,
-    /// How many of them the last listing showed without their marks.
+    /// The number of these RRsets that the last listing showed without an ownership record.
     pub(super) dropped: usize,
 }
 
-// === impl UnlistedMarks ===
-
 impl UnlistedOwnership {
-    /// Notes the values of a change that is sent, and its new marks once it `is_accepted`.
+    /// Records the values of a change that is sent, and its new ownership records once it
+    /// `is_accepted`.
     pub(super) fn note(&mut self, change: &NameChange, is_accepted: bool) {
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
@@ -33,8 +33,8 @@ impl UnlistedOwnership {
         }
     }
 
-    /// Returns the RRsets that a listing shows with our values but without their marks, and
-    /// forgets the others.
+    /// Returns the RRsets that a listing shows with our values but without their ownership records,
+    /// and forgets the others.
     pub(super) fn check(
         &mut self,
         records: &ListedRecords,

@@ -1,4 +1,4 @@
-//! Gandi: a request for each RRset, and no transactions.
+//! The Gandi API, which needs one request per RRset and has no transactions.
 
 use std::collections::BTreeSet;
 
@@ -20,16 +20,14 @@ use super::step::WriteStep;
 use crate::error::PublishError;
 use crate::provider::ChangeOutcome;
 
-/// An account at Gandi.
+/// The client state for one Gandi account.
 pub struct GandiApi {
     /// The organization that the zones belong to.
     pub sharing_id: Option<String>,
 }
 
-// === impl Gandi ===
-
 impl GandiApi {
-    /// All zones that the token shows.
+    /// Lists all zones that the token can see.
     pub(super) async fn zones(
         &self,
         client: &mut ApiClient,
@@ -39,7 +37,6 @@ impl GandiApi {
         Ok(zones.await?.into_iter().collect())
     }
 
-    /// The records of a zone.
     pub(super) async fn list(
         &self,
         client: &mut ApiClient,
@@ -59,7 +56,7 @@ impl GandiApi {
         client.pages(&path, open, |item| record(item, apex)).await
     }
 
-    /// Makes the steps of one name. If one is refused, those before it are undone.
+    /// Executes the steps of one name. If one is refused, the earlier ones are undone.
     pub(super) async fn write(
         &self,
         client: &mut ApiClient,
@@ -69,7 +66,8 @@ impl GandiApi {
         for (index, step) in steps.iter().enumerate() {
             let outcome = self.set(client, apex, step, step.before.is_empty()).await;
             if outcome.is_err() && step.key.1 != Rtype::TXT {
-                // The step may have been made, so marks stay. POST overwrites nothing.
+                // The step may have been applied, so the ownership records stay. POST never
+                // overwrites.
                 for gone in steps.iter().take(index).filter(|it| it.values.is_empty()) {
                     drop(self.set(client, apex, &gone.undone(), true).await);
                 }
@@ -112,7 +110,7 @@ impl GandiApi {
         let (method, rest, body) = if step.values.is_empty() {
             (Method::DELETE, one.as_str(), None)
         } else if is_new {
-            // PUT would replace what somebody has made since the listing.
+            // PUT would overwrite an RRset that another writer has created since the listing.
             body["rrset_name"] = json!(name);
             body["rrset_type"] = json!(rtype.to_string());
             (Method::POST, "", Some(&body))
@@ -129,7 +127,8 @@ impl GandiApi {
         })
     }
 
-    /// The parameter for the organization, behind a `sign`.
+    /// Returns the `sharing_id` query parameter prefixed with `sign`, or an empty string if there
+    /// is no id.
     fn sharing(&self, sign: char) -> String {
         self.sharing_id
             .as_ref()
@@ -138,15 +137,15 @@ impl GandiApi {
     }
 }
 
-/// A name as a segment of a path (RFC 3986 §3.3).
+/// Percent-encodes a name as a path segment (RFC 3986 §3.3).
 fn escaped(name: &str) -> String {
     percent_encoded(name, b"-._*@")
 }
 
-/// The items of a page, and the number of all.
+/// Extracts the items of a page and the total item count.
 fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError> {
     let answer = answer.success()?;
-    // A page that is not full is all there is, unless a number says otherwise.
+    // Without a count header, a page that is not full is the whole list.
     let short = answer
         .at("")
         .as_array()
@@ -156,7 +155,7 @@ fn parse_page(answer: ApiResponse) -> Result<(Value, Option<u64>), PublishError>
     Ok((answer.body.unwrap_or_default(), total.or(short)))
 }
 
-/// An RRset, with its names in full.
+/// Parses an RRset, expanding its relative names.
 fn record(item: &Value, apex: &Name) -> Option<(RrsetKey, ListedRecord)> {
     let full = |name: &str| match name {
         "@" => apex.to_string(),

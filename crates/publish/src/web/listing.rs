@@ -1,4 +1,4 @@
-//! Records as providers list them, and as the planner reads them.
+//! Converts the records that HTTP providers list into the form that the planner reads.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -19,52 +19,46 @@ use crate::ownership::OwnershipNames;
 use crate::plan::NameScope;
 use crate::plan::ZoneContent;
 
-/// A zone as the planner reads it. Whatever says whose a record is, it is a mark here.
+/// A zone from an HTTP provider, in the form that the planner reads. Every kind of ownership is
+/// represented as a TXT ownership record.
 pub struct ZoneListing {
-    /// The name of the zone.
     apex: Name,
-    /// Its RRsets in wire form, and whether each is proxied. Types that are neither published
-    /// nor marks have no data.
+    /// The RRsets in wire form, and whether each is proxied. Data is stored only for publishable
+    /// types and TXT.
     sets: BTreeMap<RrsetKey, (Vec<u8>, bool)>,
-    /// The names that the provider takes care of.
+    /// The names that the provider's domain filter accepts.
     pub(super) scope: NameScope,
-    /// The properties that sources have given to its RRsets.
+    /// The provider-specific properties that sources have set on the RRsets.
     pub(super) given: BTreeMap<RrsetKey, Arc<ProviderSpecific>>,
 }
 
-/// A name and a type.
 pub(super) type RrsetKey = (Name, Rtype);
 
-/// What a provider lists.
+/// The items of a provider's listing, grouped by name and type.
 pub(super) type ListedRecords = BTreeMap<RrsetKey, Vec<ListedRecord>>;
 
-/// One item of a provider's list: an RRset, or a part of one.
+/// One item of a provider's listing: an RRset, or a part of one.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ListedRecord {
-    /// TTL in seconds.
     pub(super) ttl: u32,
     /// The values as they were listed.
     pub(super) values: Vec<String>,
-    /// Whether Cloudflare proxies it.
+    /// Whether Cloudflare proxies the record.
     pub(super) is_proxied: bool,
-    /// Its comment.
     pub(super) comment: String,
-    /// The properties that a webhook lists with it.
+    /// The provider-specific properties that a webhook lists for the record.
     pub(super) provider_specific: ProviderSpecific,
-    /// What the provider knows it by: an id, or the item itself in JSON.
+    /// The provider's identifier for the item: an id, or the item itself as JSON.
     pub(super) handle: String,
 }
 
-/// Stands for types that only a provider has, such as ALIAS (RFC 6895 §3.1: private use).
+/// A placeholder for provider-specific types such as ALIAS (RFC 6895 §3.1: private use).
 const UNKNOWN_TYPE: Rtype = Rtype(65_280);
 
-/// No mark is longer, in octets.
+/// Maximum length of an ownership record, in octets.
 const MAX_OWNERSHIP_LENGTH: usize = 4_096;
 
-// === impl Listing ===
-
 impl ZoneListing {
-    /// A zone with these records.
     pub(super) fn new(apex: &Name, records: &ListedRecords) -> Self {
         let set = |(key, records): (&RrsetKey, &Vec<ListedRecord>)| {
             let is_proxied = records.iter().all(|record| record.is_proxied);
@@ -78,7 +72,7 @@ impl ZoneListing {
         }
     }
 
-    /// Says whose an RRset is, unless a TXT record does.
+    /// Adds a synthetic ownership record for an RRset, unless a real TXT record is already there.
     pub(super) fn record_owner(
         &mut self,
         (name, rtype): &RrsetKey,
@@ -96,7 +90,8 @@ impl ZoneListing {
         }
     }
 
-    /// Marks the RRsets whose records all name the same owner in their comments.
+    /// Adds synthetic ownership records for the RRsets whose records all name the same owner in
+    /// their comments.
     pub(super) fn record_owners_from_comments(
         &mut self,
         records: &ListedRecords,
@@ -143,12 +138,12 @@ impl ZoneContent for ZoneListing {
     }
 }
 
-/// Returns the owner that a word of a comment names, if the word is a mark.
+/// Returns the owner id in a word of a comment, if the word is an ownership text.
 pub(super) fn comment_owner(word: &str) -> Option<String> {
     ownership::owner_id(word, "external-dns")
 }
 
-/// An RRset in wire form, with one record at least.
+/// Encodes an RRset in wire form, with at least one record.
 fn wire(rtype: Rtype, records: &[ListedRecord]) -> Vec<u8> {
     let mut all = BTreeSet::new();
     if ownership::PUBLISHED_TYPES.contains(&rtype) {
@@ -175,8 +170,8 @@ fn wire(rtype: Rtype, records: &[ListedRecord]) -> Vec<u8> {
     wire
 }
 
-/// The values of a published type. What cannot be read is still there, as a value that nobody
-/// wants: else its name would look free.
+/// Parses the values of a publishable type. An unparsable value becomes a placeholder that is never
+/// desired, so that its name does not look free.
 pub(super) fn data(rtype: Rtype, records: &[ListedRecord]) -> BTreeSet<Rdata> {
     let value = |text: &str| match rtype {
         Rtype::A => Rdata::A(text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED)),
@@ -192,7 +187,7 @@ pub(super) fn data(rtype: Rtype, records: &[ListedRecord]) -> BTreeSet<Rdata> {
     data
 }
 
-/// A name as a provider writes it.
+/// Parses a name from a provider, which may be in Unicode.
 pub(super) fn name(text: &str) -> Option<Name> {
     match text.is_ascii() {
         true => text.parse().ok(),
@@ -200,17 +195,17 @@ pub(super) fn name(text: &str) -> Option<Name> {
     }
 }
 
-/// A name as providers want it: without the final dot.
+/// Formats a name for a provider, without the final dot.
 pub(super) fn bare(name: &Name) -> String {
     name.to_string().trim_end_matches('.').to_owned()
 }
 
-/// A type as a provider writes it.
+/// Parses a record type, returning `UNKNOWN_TYPE` for a provider-specific one.
 pub(super) fn rtype(value: &Value) -> Rtype {
     text(value).parse().unwrap_or(UNKNOWN_TYPE)
 }
 
-/// A TTL; 0 if there is none.
+/// Reads a TTL, or 0 if it is missing or invalid.
 pub(super) fn ttl(value: &Value) -> u32 {
     value
         .as_u64()
@@ -218,17 +213,17 @@ pub(super) fn ttl(value: &Value) -> u32 {
         .unwrap_or(0)
 }
 
-/// A text; empty if it is none.
+/// Reads a JSON string, or an empty one if the value is not a string.
 pub(super) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// A list of texts; empty if it is none.
+/// Reads a JSON array of strings, or an empty list if the value is not an array.
 pub(super) fn texts(value: &Value) -> Vec<String> {
     value.as_array().into_iter().flatten().map(text).collect()
 }
 
-/// The text of a TXT record, with its strings joined.
+/// Removes the quotes from a TXT value and joins its strings.
 pub(super) fn unquoted(text: &str) -> String {
     text.trim_matches('"').replace("\" \"", "")
 }

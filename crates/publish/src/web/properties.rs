@@ -1,8 +1,8 @@
 //! The `providerSpecific` properties of a webhook's endpoints.
 //!
 //! A listing does not show which properties came from a source. The `MikroTik` webhook lists
-//! `webhook/comment` as `comment` and adds the router's defaults, and most others list none. So
-//! the publisher remembers what it has given, and keeps all other properties.
+//! `webhook/comment` as `comment` and adds the router's defaults, and most others list none. So the
+//! publisher remembers which properties it has set, and preserves all others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,16 +13,15 @@ use serde_json::{Value, json};
 use super::listing::{ListedRecord, ListedRecords, RrsetKey, text};
 use crate::plan::{NameChange, ZonePlan};
 
-/// The properties that sources have given to the RRsets of a zone.
+/// The provider-specific properties that sources have set on the RRsets of a zone.
 #[derive(Debug, Default)]
 pub(super) struct SourceProperties(pub(super) BTreeMap<RrsetKey, Arc<ProviderSpecific>>);
 
 const FIELD: &str = "providerSpecific";
 
-// === impl Given ===
-
 impl SourceProperties {
-    /// Counts properties as given where an RRset is listed with them, as it is after a restart.
+    /// Treats desired properties as already set if an RRset is listed with them, as happens after a
+    /// restart.
     pub(super) fn recognize(&mut self, plan: &mut ZonePlan, records: &ListedRecords) {
         for change in &mut plan.changes {
             for part in &mut change.parts {
@@ -41,7 +40,7 @@ impl SourceProperties {
         }
     }
 
-    /// Notes the properties of a change that was made.
+    /// Records the properties of a change that was applied.
     pub(super) fn note(&mut self, change: &NameChange) {
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
@@ -76,7 +75,7 @@ pub(super) fn add(endpoint: &mut Value, properties: &ProviderSpecific) {
     }
 }
 
-/// Returns the properties of listed records without those that a source has `given`.
+/// Returns the properties of listed records, except those that a source has set (`given`).
 pub(super) fn not_given(
     listed: &[ListedRecord],
     given: Option<&ProviderSpecific>,

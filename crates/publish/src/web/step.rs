@@ -1,4 +1,5 @@
-//! Changes as writes of single RRsets, in an order that may be cut off anywhere.
+//! Splits changes into writes of single RRsets, ordered so that an interruption at any point is
+//! safe.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,45 +21,42 @@ use crate::plan::OwnershipMode;
 use crate::plan::PlanSettings;
 use crate::plan::RecordSet;
 
-/// What happens to one RRset.
+/// A write or deletion of one RRset at an HTTP provider.
 #[derive(Clone, Debug)]
 pub(super) struct WriteStep {
-    /// Its name and type.
     pub(super) key: RrsetKey,
-    /// What was listed.
+    /// The RRset's records as they were listed.
     pub(super) before: Vec<ListedRecord>,
-    /// What is to be there: names without their final dot, texts in quotes. None deletes it.
+    /// The new values: names without their final dot, TXT data in quotes. An empty list deletes the
+    /// RRset.
     pub(super) values: Vec<String>,
-    /// TTL in seconds.
     pub(super) ttl: u32,
-    /// Whether Cloudflare is to proxy it.
+    /// Whether Cloudflare should proxy the RRset.
     pub(super) is_proxied: bool,
-    /// The properties that a source gives it.
+    /// The provider-specific properties that a source sets.
     pub(super) provider_specific: Option<Arc<ProviderSpecific>>,
-    /// The listed properties that it keeps, unless a source gives them another value.
+    /// The listed properties to preserve, unless a source overrides them.
     pub(super) kept_properties: ProviderSpecific,
-    /// The name that it is the mark of.
+    /// The owned name, if this step writes an ownership record.
     pub(super) owned_name: Option<Name>,
 }
 
-/// How far a step has come.
+/// The extent to which a `WriteStep` has taken effect, judging by a later listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepProgress {
     /// The RRset has the values that were listed.
     Untouched,
-    /// Old values are gone, and not all new ones have come.
+    /// Some old values are gone, but not all new ones are there.
     Partial,
-    /// It is made.
+    /// The RRset has exactly the new values.
     Applied,
-    /// Somebody else has written the RRset.
+    /// Another writer has changed the RRset.
     Overtaken,
 }
 
-// === impl Step ===
-
 impl WriteStep {
-    /// The steps of a change. A mark comes before its record and goes after it, so that no
-    /// record of ours is ever without one.
+    /// Returns the steps of a change. An ownership record is written before its RRset and deleted
+    /// after it, so that no RRset of ours is ever without one.
     pub(super) fn for_change(
         change: &NameChange,
         records: &ListedRecords,
@@ -111,7 +109,7 @@ impl WriteStep {
         steps.filter(|step| step.operations() > 0).collect()
     }
 
-    /// Deletes what is listed of a name and type.
+    /// Creates a step that deletes the listed records of a name and type.
     pub(super) fn deletion(key: RrsetKey, records: &ListedRecords) -> Self {
         let before = records.get(&key).cloned().unwrap_or_default();
         Self {
@@ -126,7 +124,7 @@ impl WriteStep {
         }
     }
 
-    /// Writes an RRset instead.
+    /// Turns the step into one that writes `set`.
     pub(super) fn with_values(self, set: &RecordSet) -> Self {
         let values = set
             .texts()
@@ -141,7 +139,7 @@ impl WriteStep {
         }
     }
 
-    /// How far it has come in a zone that has these records.
+    /// Determines the step's progress from a listing.
     pub(super) fn progress(&self, records: &ListedRecords) -> StepProgress {
         let found = records.get(&self.key).map_or(&[][..], Vec::as_slice);
         let texts = |records: &[ListedRecord]| -> BTreeSet<String> {
@@ -162,7 +160,7 @@ impl WriteStep {
             values: self.values.clone(),
             ..ListedRecord::default()
         }];
-        // A router stores each value on its own, and may stop at any of them.
+        // A router stores each value separately, and may stop after any of them.
         let is_part_of = |records: &[ListedRecord]| match self.key.1 {
             Rtype::TXT => texts(found).is_subset(&texts(records)),
             rtype => data(rtype, found).is_subset(&data(rtype, records)),
@@ -178,8 +176,9 @@ impl WriteStep {
         }
     }
 
-    /// How far it has come as one of some steps. Marks are sent first, so a new record that is
-    /// there without its mark is somebody else's, whatever its values.
+    /// Determines the step's progress as one of `steps`. Ownership records are sent first, so a new
+    /// RRset that exists without its ownership record belongs to another writer, whatever its
+    /// values.
     pub(super) fn progress_among(
         &self,
         steps: &[Self],
@@ -200,7 +199,8 @@ impl WriteStep {
         }
     }
 
-    /// The one of some steps that writes its mark, if it makes a new record.
+    /// Returns the step among `steps` that writes the ownership record for this one, if this one
+    /// creates an RRset.
     pub(super) fn new_ownership_step<'s>(
         &self,
         steps: &'s [Self],
@@ -215,7 +215,7 @@ impl WriteStep {
             .find(|it| it.owned_name.is_some() && it.key.0 == ownership_name)
     }
 
-    /// The same step from what a later listing has.
+    /// Returns this step with its starting state taken from a later listing.
     pub(super) fn rebased(&self, records: &ListedRecords) -> Self {
         Self {
             before: records.get(&self.key).cloned().unwrap_or_default(),
@@ -223,7 +223,7 @@ impl WriteStep {
         }
     }
 
-    /// Writes what was listed.
+    /// Returns the step that restores the listed records.
     pub(super) fn undone(&self) -> Self {
         Self {
             values: self
@@ -238,13 +238,13 @@ impl WriteStep {
         }
     }
 
-    /// How many operations it takes at most.
+    /// Returns an upper bound on the API operations that the step needs.
     fn operations(&self) -> usize {
         self.before.len().max(self.values.len())
     }
 }
 
-/// What takes back the refused steps of one name, in a zone that has these records now.
+/// Returns the steps that undo the refused steps of one name, given the zone's current `records`.
 pub(super) fn rollback(
     steps: &[WriteStep],
     records: &ListedRecords,
@@ -253,7 +253,7 @@ pub(super) fn rollback(
     let progress = |step: &WriteStep| step.progress_among(steps, records, ownership_names);
     let undo = |step: &WriteStep| step.undone().rebased(records);
     if steps.iter().all(|it| progress(it) == StepProgress::Applied) {
-        // Nothing is missing, so what was refused may be a record that was there already.
+        // Nothing is missing, so the refusal may have been for a record that already existed.
         let ownership_steps = steps
             .iter()
             .filter_map(|it| it.new_ownership_step(steps, ownership_names));
@@ -273,8 +273,8 @@ pub(super) fn replaces(steps: &[WriteStep]) -> bool {
     steps.iter().any(|it| !it.before.is_empty()) && steps.iter().any(|it| !it.values.is_empty())
 }
 
-/// Divides changes into batches of `most` operations. All of one change stay together, and a
-/// change that `goes_alone` has a batch of its own.
+/// Divides changes into batches of at most `max_operations`. The steps of one change stay together,
+/// and a change that `goes_alone` gets its own batch.
 pub(super) fn batches<T>(
     mut rest: &[(T, Vec<WriteStep>)],
     max_operations: usize,

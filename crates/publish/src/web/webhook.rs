@@ -1,4 +1,4 @@
-//! Webhooks of external-dns: one list of endpoints for all zones, and no transactions.
+//! The external-dns webhook API, which has one list of endpoints for all zones and no transactions.
 //!
 //! The published webhooks delete first, then create one record after the other, and stop at the
 //! first error. They report every error as 500, whether a record is refused or the router is down.
@@ -34,32 +34,30 @@ use crate::plan::SkipReason;
 use crate::plan::ZonePlan;
 use crate::provider::ChangeOutcome;
 
-/// A webhook.
+/// The client state for one external-dns webhook.
 pub struct WebhookApi {
-    /// The zones that its list is divided into.
+    /// The zones into which the webhook's list is divided.
     zones: Vec<Name>,
-    /// The names that it takes care of, and when it said so.
+    /// The webhook's domain filter, and the time at which it was fetched.
     filter: Option<(NameScope, Instant)>,
-    /// The endpoints of the last plan, as it would have them.
+    /// The endpoints of the last plan, as the webhook adjusted them.
     adjusted: BTreeMap<RrsetKey, ListedRecord>,
 }
 
-/// Most endpoints of a request.
+/// Maximum number of endpoints per request.
 pub(super) const MAX_OPERATIONS: usize = 500;
 
-/// So often in a cycle is a list halved that it refuses to adjust.
+/// Maximum number of times per cycle that a list is bisected because the webhook refuses to adjust
+/// it.
 const MAX_BISECTIONS: usize = 20;
 
-/// The media type of the protocol.
 const MEDIA_TYPE: &str = "application/external.dns.webhook+json;version=1";
 
-/// How long its filter is believed.
+/// The time after which the domain filter is fetched again.
 const RENEGOTIATE_INTERVAL: Duration = Duration::from_hours(1);
 
-// === impl Webhook ===
-
 impl WebhookApi {
-    /// A webhook that is used for these zones.
+    /// Creates the state for a webhook that manages `zones`.
     pub fn new(zones: Vec<Name>) -> Self {
         Self {
             zones,
@@ -68,7 +66,7 @@ impl WebhookApi {
         }
     }
 
-    /// The names that it takes care of.
+    /// Returns the names that the webhook's domain filter accepts.
     pub(super) fn scope(&self) -> NameScope {
         self.filter
             .clone()
@@ -76,7 +74,6 @@ impl WebhookApi {
             .unwrap_or_default()
     }
 
-    /// The records of a zone.
     pub(super) async fn list(
         &mut self,
         client: &mut ApiClient,
@@ -84,7 +81,8 @@ impl WebhookApi {
     ) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
         client.media_type = MEDIA_TYPE;
         client.refuses_with_500 = true;
-        // After a failure it is asked again: it may have been restarted with another filter.
+        // After a failure the filter is fetched again, since the webhook may have been restarted
+        // with another one.
         let filter = match self
             .filter
             .take()
@@ -97,15 +95,15 @@ impl WebhookApi {
         self.filter = Some(filter);
         records.retain(|((name, rtype), _)| {
             let zones = self.zones.iter().filter(|zone| name.is_within(zone));
-            // Without zones, the servers of an apex cannot be told from a delegation.
+            // Without zones, the NS records of an apex cannot be distinguished from a delegation.
             zones.max_by_key(|zone| zone.label_count()) == Some(apex)
                 && !(apex.is_root() && *rtype == Rtype::NS)
         });
         Ok(records)
     }
 
-    /// Gives changes the values that the server would make of them, and drops those that
-    /// change nothing then.
+    /// Lets the webhook normalize the values in `plan`, and drops the changes that then have no
+    /// effect.
     pub(super) async fn adjust(
         &mut self,
         client: &mut ApiClient,
@@ -136,7 +134,7 @@ impl WebhookApi {
                     halvings += 1;
                     waiting.extend(steps.chunks(steps.len().div_ceil(2)));
                 } else {
-                    // The write shows whether the server takes them.
+                    // The write will show whether the server accepts them.
                     unadjusted.extend(steps.iter().map(|step| &step.key));
                 }
                 continue;
@@ -180,7 +178,8 @@ impl WebhookApi {
         Ok(())
     }
 
-    /// Makes steps, or some of them. What `is_planned` is sent as it was adjusted.
+    /// Sends steps to the webhook, which may apply only some of them. If `is_planned` is set, the
+    /// endpoints are sent as the webhook adjusted them.
     pub(super) async fn write(
         &self,
         client: &mut ApiClient,
@@ -226,7 +225,7 @@ impl WebhookApi {
     }
 }
 
-/// Drops changes that change nothing. A TTL of 0 is the server's own, and equals any.
+/// Drops changes that have no effect. A TTL of 0 means the server's default, and matches any TTL.
 fn drop_noop_changes(plan: &mut ZonePlan) {
     for part in plan.changes.iter_mut().flat_map(|change| &mut change.parts) {
         if let (Some(before), Some(after)) = (&mut part.before, &part.after)
@@ -240,7 +239,7 @@ fn drop_noop_changes(plan: &mut ZonePlan) {
     });
 }
 
-/// The endpoint that a step writes.
+/// Builds the endpoint that a step writes.
 fn endpoint(step: &WriteStep) -> Value {
     let mut endpoint = json!({
         "dnsName": bare(&step.key.0),
@@ -257,7 +256,7 @@ fn endpoint(step: &WriteStep) -> Value {
     endpoint
 }
 
-/// The endpoints of an answer.
+/// Parses the endpoints in a response.
 fn parse_endpoints(answer: &ApiResponse) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
     let read = |item: &Value| {
         let key = (
@@ -275,7 +274,7 @@ fn parse_endpoints(answer: &ApiResponse) -> Result<Vec<(RrsetKey, ListedRecord)>
     };
     match &answer.body {
         Some(Value::Array(items)) => Ok(items.iter().filter_map(read).collect()),
-        // Go writes an empty list so.
+        // Go encodes an empty list as null.
         Some(Value::Null) => Ok(Vec::new()),
         _ => Err(PublishError::Malformed(
             "it is not a list of endpoints, or the list is too long",
@@ -283,7 +282,7 @@ fn parse_endpoints(answer: &ApiResponse) -> Result<Vec<(RrsetKey, ListedRecord)>
     }
 }
 
-/// The filter in the answer to the first request.
+/// Parses the domain filter from the response to the negotiation request.
 fn parse_filter(answer: &ApiResponse) -> Result<NameScope, PublishError> {
     let media_type = answer.header("content-type").unwrap_or_default();
     if !media_type.replace(' ', "").eq_ignore_ascii_case(MEDIA_TYPE) {

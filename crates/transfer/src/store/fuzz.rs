@@ -1,4 +1,4 @@
-//! The `store` fuzz target: a saved zone is loaded unchanged, and never without some records.
+//! The `store` fuzz target: a saved zone is loaded unchanged, and never with records missing.
 
 use std::fs;
 
@@ -8,8 +8,8 @@ use portolan_zone::{InputFile, Zone};
 use super::ZoneStore;
 
 impl ZoneStore {
-    /// Treats the input as a stored copy, and as the file of a zone to store. Returns whether
-    /// it is either.
+    /// Treats the input both as a stored zone and as a zone file to store. Returns whether it is
+    /// valid as either.
     pub fn fuzz(&self, input: &[u8]) -> bool {
         // One such line can take seconds, within the limits of a zone file.
         let mut windows = input.windows("$generate".len());

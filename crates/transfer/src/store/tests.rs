@@ -1,15 +1,14 @@
 use super::*;
 
-/// A copy as version 1 of the format has it. It has to be read by every later version: do
-/// not change it.
+/// A zone stored in format version 1. Every later release must be able to read it, so do not change
+/// the file.
 const VERSION_1: &str = include_str!("../../tests/copy-version-1.zone");
 
-/// The zone of the copy.
 fn apex() -> Name {
     "example.org".parse().unwrap()
 }
 
-/// A directory with the copy.
+/// Creates a store whose file for `example.org` contains `text`.
 fn store(text: &str) -> (tempfile::TempDir, ZoneStore) {
     let directory = tempfile::tempdir().unwrap();
     let store = ZoneStore::new(directory.path().to_owned());

@@ -28,7 +28,7 @@ pub fn check(input: &[u8]) -> bool {
     result.is_some()
 }
 
-/// Checks that an address is found behind an unknown attribute of any length.
+/// Checks that an address is found after an unknown attribute of any length.
 fn check_round_trip(input: &[u8]) {
     let (family, address) = match (input.last_chunk::<16>(), input.last_chunk::<4>()) {
         (Some(octets), _) if input.len().is_multiple_of(2) => (2, IpAddr::from(*octets)),

@@ -1,23 +1,20 @@
-//! What has to hold.
+//! The invariants of the simulation.
 //!
-//! Always, at each member:
-//! - of an owner that is not there, nothing is served beyond its hold;
-//! - the version of a set never goes back, but with a higher epoch;
-//! - nothing of an owner that said good-bye is told to the table again.
+//! At all times, at each member:
+//! - no records of an offline owner are served beyond its hold time;
+//! - the version of a set never decreases, except with a higher epoch;
+//! - records of an owner that has left are never added to the table again.
 //!
-//! Of two members that have been connected, and there by one another's sight,
-//! for the time that propagation may take: what one has had for that time the
-//! other serves, and what one has not had for that time it does not. That is
-//! both "no live record is lost" and "no zombie", and it makes a name live for
-//! as long as one owner has it.
+//! For two members that have been connected and have seen each other online for the propagation
+//! time: each serves what the other has had for that time, and does not serve what the other has
+//! not had for that time. This covers both "no live record is lost" and "no zombie", and keeps a
+//! name alive as long as one owner has it.
 //!
-//! A process that is killed and is back within two seconds is not missed: what
-//! it had and still has is served all the time, at all who reach it directly, had
-//! it before and have not wrongly found it dead since. Who hears of it by way of
-//! others may hear of the death first.
+//! A process that is killed and returns within two seconds causes no gap. Its unchanged records
+//! stay served at all members that reach it directly, had them before, and have not wrongly
+//! declared it dead since. A member that only reaches it indirectly may learn of the failure first.
 //!
-//! In the end, when nothing has happened for a while: each member serves
-//! exactly what the members have that are alive.
+//! At the end, after a quiet period, each member serves exactly the records of the live members.
 
 use std::collections::BTreeMap;
 
@@ -29,25 +26,23 @@ use super::world::InjectedBug;
 use super::world::QuickRestart;
 use crate::member::MemberId;
 
-/// Changes take no longer than this, whatever the network is like.
+/// The maximum propagation time of a change on any network, in milliseconds.
 const PROPAGATION: u64 = 12_000;
 
-/// An event that was lost is found out within this.
+/// The time in milliseconds within which a lost membership event is detected.
 const ROSTER: u64 = 9_000;
 
-/// Records of a member that left are kept no longer than this.
+/// The maximum time in milliseconds for which a departed member's records are kept.
 const LEAVE_HOLD: u64 = 500;
 
-/// A restart within this is not to be noticed.
+/// A restart within this many milliseconds must cause no gap.
 const RESTART: u64 = 2_000;
 
-/// Nobody is found dead sooner than this.
+/// The minimum time in milliseconds to detect a failure.
 const DETECTION: u64 = 5_000;
 
-// === impl World ===
-
 impl ClusterSimulation<'_> {
-    /// What always has to hold.
+    /// Checks the invariants that must always hold.
     pub(super) fn check_now(&mut self) {
         self.check_quick_restarts();
         for viewer in self.running() {
@@ -59,7 +54,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A process is about to be killed: notes who has what of it.
+    /// Records which members serve which records of a process that is about to be killed.
     pub(super) fn begin_quick_restart(&mut self, old: usize) {
         let long_ago = |since: u64| since + PROPAGATION < self.now;
         let process = &self.processes[old];
@@ -88,7 +83,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A process has started: perhaps in the place of one that was killed.
+    /// Links a started process to the killed one that it may replace.
     pub(super) fn link_quick_restart(&mut self, new: usize) {
         let (now, host) = (self.now, self.processes[new].host);
         let hosts: Vec<usize> = self.processes.iter().map(|process| process.host).collect();
@@ -111,9 +106,9 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A member finds another dead. If that is wrong, it may miss what a restart
-    /// would have left: also once the other is back, as that event may be lost, and
-    /// its ledger hears of it only with the next roster.
+    /// Exempts `viewer` from the restart invariant if it has wrongly declared `subject` dead. That
+    /// lasts beyond the subject's return, because the join event may be lost and only the next
+    /// roster corrects it.
     pub(super) fn excuse(&mut self, viewer: usize, subject: usize) {
         let now = self.now;
         for restart in &mut self.quick_restarts {
@@ -128,7 +123,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// What has to hold in the end.
+    /// Checks the invariants that must hold at the end.
     pub(super) fn check_end(&mut self) {
         for viewer in self.running() {
             let mut expected: BTreeMap<(MemberId, u64), Vec<RecordRow>> = BTreeMap::new();
@@ -163,7 +158,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Nobody notices a restart that is quick enough.
+    /// Checks that quick restarts cause no gap in served records.
     fn check_quick_restarts(&mut self) {
         let mut missed = None;
         for restart in &self.quick_restarts {
@@ -197,7 +192,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Nothing is served of who is not there.
+    /// Checks that no records of offline members are served beyond their hold time.
     fn check_presence(&mut self, viewer: usize) {
         let process = &self.processes[viewer];
         let hold = self.history.dead_hold.max(LEAVE_HOLD) + ROSTER;
@@ -218,7 +213,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// No version goes back.
+    /// Checks that no version decreases.
     fn check_versions(&mut self, viewer: usize) {
         let clock = self.processes[viewer].clock(self.now);
         let process = &mut self.processes[viewer];
@@ -236,8 +231,8 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Between two members that have seen one another for long enough, what
-    /// has not changed for long enough is served, and nothing else.
+    /// Checks that `viewer` serves exactly the stable records of `owner`, if both have been
+    /// connected for long enough.
     fn check_records(&mut self, viewer: usize, owner: usize) {
         let long_ago = |since: u64| since + PROPAGATION < self.now;
         let (here, there) = (&self.processes[viewer], &self.processes[owner]);
@@ -262,7 +257,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Notes what went wrong first.
+    /// Records a violation, unless there already is one.
     fn fail(&mut self, text: String) {
         let seconds = self.now / 1_000;
         let millis = self.now % 1_000;
@@ -271,7 +266,7 @@ impl ClusterSimulation<'_> {
     }
 }
 
-/// A table, or a part of it.
+/// Summarizes a table for a failure message.
 fn summarize(table: &BTreeMap<(MemberId, u64), Vec<RecordRow>>) -> String {
     let keys: Vec<String> = table
         .keys()

@@ -1,4 +1,4 @@
-//! What happens in a cluster, and when.
+//! The generated scenarios of the simulation.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -6,74 +6,70 @@ use std::ops::RangeInclusive;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// What happens in a cluster.
+/// A simulation scenario: the network conditions and a timed sequence of steps.
 #[derive(Clone)]
 pub(super) struct SimulationHistory {
-    /// Decides all that is left to chance.
+    /// The seed of all random decisions.
     pub(super) seed: u64,
     /// Number of hosts.
     pub(super) hosts: usize,
-    /// How good the network is.
     pub(super) impairment: NetworkImpairment,
-    /// How long the records of a member that failed are kept, in milliseconds.
+    /// The time in milliseconds for which a failed member's records are kept.
     pub(super) dead_hold: u64,
     /// The steps, each with the time since the one before, in milliseconds.
     pub(super) steps: Vec<(u64, HistoryStep)>,
 }
 
-/// How good a network is.
+/// The latency, loss and duplication of a simulated network.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NetworkImpairment {
-    /// Longest time under way, in milliseconds. Less is as likely.
+    /// The maximum latency in milliseconds. Latency is uniformly distributed.
     pub(super) latency: u64,
-    /// Of a hundred datagrams so many are lost.
+    /// The percentage of datagrams that are lost.
     pub(super) loss: u32,
-    /// Of a hundred datagrams so many come twice.
+    /// The percentage of datagrams that are duplicated.
     pub(super) doubled: u32,
-    /// Of a hundred events of membership so many are lost.
+    /// The percentage of membership events that are lost.
     pub(super) lost_events: u32,
 }
 
-/// One thing that happens. Hosts and containers are taken modulo their number;
-/// what is not possible does not happen.
+/// One action in a simulation scenario. Host and container numbers wrap around, and impossible
+/// steps are skipped.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum HistoryStep {
     /// A container starts, or starts anew with another address.
     Start(usize, u64),
     /// A container stops.
     Stop(usize, u64),
-    /// So many containers start at once.
+    /// The given number of containers start at once.
     Burst(usize, u64),
     /// All containers stop at once.
     StopAll(usize),
     /// A process is killed.
     Crash(usize),
-    /// A process ends in good order.
+    /// A process shuts down gracefully.
     Leave(usize),
     /// A process starts.
     Boot(usize),
     /// A process is killed and starts again after that many milliseconds.
     Restart(usize, u64),
-    /// A process ends in good order and starts again after that many
-    /// milliseconds.
+    /// A process shuts down gracefully and starts again after that many milliseconds.
     Upgrade(usize, u64),
-    /// A process stands still.
+    /// A process is suspended.
     Pause(usize),
-    /// It goes on.
+    /// A suspended process continues.
     Resume(usize),
-    /// Nothing gets from one host to another any more.
+    /// The link from one host to another fails in that direction.
     Cut(usize, usize),
-    /// Nothing gets between two hosts any more.
+    /// The link between two hosts fails in both directions.
     Unplug(usize, usize),
     /// Hosts whose bit is set are cut off from the others.
     Split(u64),
-    /// All links work.
+    /// All links are restored.
     Heal,
-    /// One member wrongly takes another for dead.
+    /// One member wrongly declares another dead.
     FalseFailure(usize, usize),
 }
-
-// === impl History ===
 
 impl fmt::Display for SimulationHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -100,7 +96,7 @@ impl fmt::Debug for SimulationHistory {
     }
 }
 
-/// Any history of so many hosts, with so many steps at most.
+/// Generates histories with a number of hosts in `hosts` and at most `max_steps` steps.
 pub(super) fn histories(
     hosts: RangeInclusive<usize>,
     max_steps: usize,
@@ -125,7 +121,6 @@ pub(super) fn histories(
         )
 }
 
-/// Any network.
 fn impairment() -> impl Strategy<Value = NetworkImpairment> {
     let loss = prop_oneof![3 => Just(0u32), 3 => 0..5u32, 1 => 5..30u32];
     let doubled = prop_oneof![Just(0u32), 0..20u32];
@@ -141,7 +136,6 @@ fn impairment() -> impl Strategy<Value = NetworkImpairment> {
     })
 }
 
-/// Any step.
 fn step() -> impl Strategy<Value = HistoryStep> {
     let host = || 0..50usize;
     let container = || 0..5u64;

@@ -1,9 +1,9 @@
-//! Who is there by whose sight: what memberlist makes of the links.
+//! A model of how memberlist derives membership from the state of the links.
 //!
-//! Two processes are connected if a probe and its answer pass between them,
-//! perhaps with the help of a third. Who is not connected any more is found
-//! dead after a while; who is again, joins again after a while. A process that
-//! starts is told of all whom its seed believes in, also of the dead.
+//! Two processes are connected if a probe and its reply can pass between them, possibly through a
+//! third. A disconnected process is declared dead after a delay, and a reconnected one rejoins
+//! after a delay. A starting process learns of all members that its seed considers online,
+//! including dead ones.
 
 use rand::RngExt as _;
 
@@ -15,16 +15,14 @@ use crate::wire::LeaveNotice;
 use crate::wire::Message;
 use crate::wire::SetVersion;
 
-/// A failure is found out after 5 to 8 seconds.
+/// A failure is detected after 5 to 8 seconds.
 const DETECTION: std::ops::Range<u64> = 5_000..8_000;
 
 /// After a link is back, members find each other again within 2 to 3 seconds.
 const REJOIN: std::ops::Range<u64> = 2_000..3_000;
 
-// === impl World ===
-
 impl ClusterSimulation<'_> {
-    /// Looks at who is connected now, and lets members find out.
+    /// Recomputes which processes are connected, and schedules the resulting membership events.
     pub(super) fn links_changed(&mut self) {
         let alive: Vec<usize> = self.running().collect();
         for &one in &alive {
@@ -49,7 +47,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Lets one member find out who is connected now.
+    /// Schedules failure detection and rejoins for one member.
     fn schedule_detection(&mut self, viewer: usize) {
         let online: Vec<usize> = self.processes[viewer].online.keys().copied().collect();
         for subject in online {
@@ -78,7 +76,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A member finds another dead, unless that has come back.
+    /// Makes `viewer` declare `subject` dead, unless the subject has reconnected.
     pub(super) fn detect(&mut self, viewer: usize, subject: usize, since: u64) {
         if !self.processes[viewer].is_running()
             || self.suspects.get(&(viewer, subject)) != Some(&since)
@@ -89,7 +87,7 @@ impl ClusterSimulation<'_> {
         self.lose(viewer, subject);
     }
 
-    /// A member is there no more by the sight of another.
+    /// Marks `subject` as offline in the view of `viewer`.
     pub(super) fn lose(&mut self, viewer: usize, subject: usize) {
         let now = self.now;
         let process = &mut self.processes[viewer];
@@ -110,7 +108,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A member hears a good-bye that another one never said.
+    /// Delivers a forged `Bye` of `subject` to `viewer`.
     pub(super) fn inject_bye(&mut self, viewer: usize, subject: usize) {
         let bye = Message::Bye(LeaveNotice {
             owner: self.processes[subject].id.clone(),
@@ -124,7 +122,7 @@ impl ClusterSimulation<'_> {
         self.after(viewer, actions);
     }
 
-    /// A member will find another.
+    /// Schedules `viewer` to discover `subject`.
     pub(super) fn meet_soon(&mut self, viewer: usize, subject: usize, wait: std::ops::Range<u64>) {
         if self.meetings.insert((viewer, subject)) {
             let wait = self.rng.random_range(wait);
@@ -132,7 +130,8 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A member finds another, or is told of it, which may be wrong.
+    /// Marks `subject` as online in the view of `viewer`. With `is_indirect`, this is a third
+    /// member's report, which may be wrong.
     pub(super) fn meet(&mut self, viewer: usize, subject: usize, is_indirect: bool) {
         let is_indirect = is_indirect && !self.processes[viewer].offline.contains_key(&subject);
         self.meetings.remove(&(viewer, subject));
@@ -158,14 +157,14 @@ impl ClusterSimulation<'_> {
                 .joined(id, address, features, process.clock(now));
             self.after(viewer, actions);
         }
-        // A push/pull goes with a join, which few of the meetings are.
+        // Only a join comes with a push/pull, and few discoveries are joins.
         if is_reachable && self.rng.random_range(0..6) == 0 {
             self.exchange(viewer, subject);
         }
         self.schedule_detection(viewer);
     }
 
-    /// A process that has started joins by way of another.
+    /// Joins a started process to the cluster through a random reachable seed.
     pub(super) fn join(&mut self, joiner: usize) {
         let others: Vec<usize> = self.running().filter(|other| *other != joiner).collect();
         let near = others
@@ -177,7 +176,7 @@ impl ClusterSimulation<'_> {
         }
         let seed = near[self.rng.random_range(0..near.len())];
         let mut believed: Vec<usize> = self.processes[seed].online.keys().copied().collect();
-        // In whatever order.
+        // Shuffle the members.
         for at in 0..believed.len() {
             let other = self.rng.random_range(at..believed.len());
             believed.swap(at, other);
@@ -194,7 +193,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A round of push/pull with a random member, which also tells of members.
+    /// Runs a push/pull with a random member, which also exchanges membership.
     pub(super) fn push_pull(&mut self, process: usize) {
         self.schedule(15_000, SimulationEvent::PushPull(process));
         let online = self.processes[process].online.keys().copied();
@@ -218,7 +217,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Tells a ledger who is there.
+    /// Passes the list of online members to a process's state machine.
     pub(super) fn roster(&mut self, process: usize) {
         let often = if self.history.hosts > 10 {
             3_000
@@ -256,27 +255,27 @@ impl ClusterSimulation<'_> {
         self.after(process, actions);
     }
 
-    /// Since when two processes are connected.
+    /// Returns the time since which two processes have been connected, if they are.
     pub(super) fn is_connected(&self, one: usize, other: usize) -> Option<u64> {
         self.connected
             .get(&(one.min(other), one.max(other)))
             .copied()
     }
 
-    /// The processes that take part.
+    /// Returns the indexes of the running processes.
     pub(super) fn running(&self) -> impl Iterator<Item = usize> + use<> {
         let all = self.processes.iter().enumerate();
         let running = all.filter(|(_, process)| process.state == SimulatedProcessState::Running);
         running.map(|(at, _)| at).collect::<Vec<_>>().into_iter()
     }
 
-    /// Whether two processes reach each other without the help of a third.
+    /// Returns whether two processes reach each other directly.
     pub(super) fn is_direct(&self, one: usize, other: usize) -> bool {
         let (here, there) = (self.processes[one].host, self.processes[other].host);
         self.links.is_up(here, there) && self.links.is_up(there, here)
     }
 
-    /// Whether a probe and its answer get through, perhaps by way of a third.
+    /// Returns whether a probe and its reply get through, possibly through a third process.
     fn reaches(&self, one: usize, other: usize, alive: &[usize]) -> bool {
         let is_up = |one: usize, other: usize| self.is_direct(one, other);
         let helps = |third: &usize| is_up(one, *third) && is_up(*third, other);

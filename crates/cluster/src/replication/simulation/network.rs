@@ -13,47 +13,40 @@ use super::world::ClusterSimulation;
 use super::world::InjectedBug;
 use super::world::SimulationEvent;
 
-/// Between two rounds of gossip.
+/// The interval between gossip rounds, in milliseconds.
 const GOSSIP_INTERVAL: u64 = 100;
 
-/// So many members hear a round.
+/// The number of members that each gossip round is sent to.
 const GOSSIP_TARGETS: usize = 3;
 
-/// Octets of a datagram.
+/// The size of a datagram in octets.
 const DATAGRAM: usize = 1_380;
 
-/// Directions in which nothing passes.
+/// The state of the directed links between simulated hosts.
 #[derive(Default)]
 pub(super) struct NetworkLinks {
-    /// From and to.
+    /// The broken links, as pairs of source and destination.
     cut: BTreeSet<(usize, usize)>,
 }
 
-// === impl Links ===
-
 impl NetworkLinks {
-    /// Whether something passes.
     pub(super) fn is_up(&self, from: usize, to: usize) -> bool {
         !self.cut.contains(&(from, to))
     }
 
-    /// Lets nothing pass any more.
     pub(super) fn cut(&mut self, from: usize, to: usize) {
         if from != to {
             self.cut.insert((from, to));
         }
     }
 
-    /// Lets everything pass.
     pub(super) fn heal(&mut self) {
         self.cut.clear();
     }
 }
 
-// === impl World ===
-
 impl ClusterSimulation<'_> {
-    /// Does what a ledger wants to be done.
+    /// Carries out the actions of a process's state machine.
     pub(super) fn act(&mut self, process: usize, actions: ReplicationActions) {
         let owner = &mut self.processes[process];
         for change in actions.changes {
@@ -102,7 +95,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// A round of gossip.
+    /// Runs one gossip round of a process.
     pub(super) fn gossip(&mut self, process: usize) {
         self.processes[process].gossips = false;
         let online: Vec<usize> = self.processes[process].online.keys().copied().collect();
@@ -134,7 +127,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Tells two members what the other has: a push/pull over TCP.
+    /// Simulates a push/pull exchange over TCP between two members.
     pub(super) fn exchange(&mut self, one: usize, other: usize) {
         let (here, there) = (self.processes[one].host, self.processes[other].host);
         let (push, pull) = {

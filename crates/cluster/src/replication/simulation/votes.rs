@@ -1,7 +1,7 @@
-//! Votes on the targets of pools, in any history and among members of different age.
+//! Simulates health votes on pool targets among members of different versions.
 //!
-//! Host 0 has a broken link to all targets. The others see five that live, and one that dies
-//! and comes back every few seconds until it stays dead.
+//! Host 0 has a broken link to all targets. The others see five healthy targets, and one that flaps
+//! every few seconds until it stays down.
 
 use std::collections::BTreeMap;
 
@@ -10,27 +10,26 @@ use portolan_target::{HealthBallot, PeerVotes};
 use super::world::ClusterSimulation;
 use crate::features::ProtocolFeatures;
 
-/// Who votes, and what each has counted.
+/// The voting scenario and each process's tally.
 #[derive(Default)]
 pub(super) struct VotingScenario {
     /// Hosts from this number on run the first release.
     pub(super) first_old: usize,
-    /// When the last target stays dead.
+    /// The time from which the flapping target stays down.
     pub(super) death: u64,
-    /// By process, what it has counted.
+    /// The latest vote count of each process.
     pub(super) counts: BTreeMap<usize, PeerVotes>,
 }
 
-/// The target that dies.
+/// The target that flaps and then stays down.
 const FLAPPING_TARGET: u64 = 5;
 
-/// After so long nobody has the dead target, even with links that work one way only.
+/// The time in milliseconds after which all members must have withdrawn the dead target, even with
+/// one-way links.
 const SETTLED: u64 = 18_000;
 
-// === impl World ===
-
 impl ClusterSimulation<'_> {
-    /// What the process on a host understands.
+    /// Returns the features that the process on `host` supports.
     pub(super) fn features(&self, host: usize) -> ProtocolFeatures {
         match &self.voting {
             Some(voting) if host >= voting.first_old => ProtocolFeatures::default(),
@@ -38,7 +37,7 @@ impl ClusterSimulation<'_> {
         }
     }
 
-    /// Lets a process vote, and looks at what it makes of the votes.
+    /// Makes a process vote, and checks its resulting tally.
     pub(super) fn vote(&mut self, process: usize) {
         let owner = &mut self.processes[process];
         let Some(voting) = self.voting.as_mut().filter(|it| owner.host < it.first_old) else {
@@ -81,7 +80,8 @@ impl ClusterSimulation<'_> {
         self.after(process, actions);
     }
 
-    /// In the end each member has the votes of all others, and the broken one abstains.
+    /// Checks that in the end each member has the votes of all others, and that the broken one
+    /// abstains.
     pub(super) fn check_votes(&mut self) {
         let Some(voting) = &self.voting else {
             return;

@@ -1,4 +1,4 @@
-//! A simulated cluster: its clock, and what happens when.
+//! The discrete-event loop of the cluster simulation.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,124 +29,110 @@ use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 
-/// After the last step nothing happens for so long.
+/// The quiet period after the last step, in milliseconds.
 const QUIET_PERIOD: u64 = 30_000;
 
-/// So many datagrams wait for a process that stands still.
+/// Maximum number of datagrams that are queued for a suspended process.
 const MAX_INBOX: usize = 200;
 
-/// Containers on a host that steps choose from.
+/// The number of containers per host that steps choose from.
 const CONTAINERS: u64 = 5;
 
-/// A way to break the protocol, from outside.
+/// A deliberate protocol bug that the simulation injects to test its invariants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InjectedBug {
     /// No digest, pull or snapshot arrives.
     NoRepair,
-    /// A member believes in all whom any other one believes in.
+    /// A member considers everyone online that any other member does.
     MergedRosters,
-    /// Nobody hears of those who are gone.
+    /// Failures and departures are never reported.
     NoLeave,
-    /// A member that comes back is taken for its old self having left.
+    /// A restarted member's previous instance is treated as having left immediately.
     EarlyWithdrawal,
 }
 
-/// Something that happens at a process or to it.
+/// A scheduled event of the cluster simulation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SimulationEvent {
     /// A step of the history.
     Step(usize),
     /// Messages arrive at a host.
     Deliver {
-        /// Host that they come from.
         from: usize,
-        /// Host.
         to: usize,
-        /// Messages.
         messages: Vec<Bytes>,
     },
-    /// A ledger wanted to be called.
+    /// A timer of a process's state machine expires.
     Tick(usize, u64),
     /// A round of gossip.
     Gossip(usize),
     /// A round of push/pull.
     PushPull(usize),
-    /// A look at who is there.
+    /// A process receives the list of online members.
     Roster(usize),
-    /// A member finds another dead.
+    /// `viewer` declares `subject` dead.
     Detect {
-        /// Who does.
         viewer: usize,
-        /// The other.
         subject: usize,
-        /// Since when it was suspected.
+        /// The time at which the suspicion began.
         since: u64,
     },
-    /// A member finds another.
-    Meet {
-        /// Who does.
-        viewer: usize,
-        /// The other.
-        subject: usize,
-    },
+    /// `viewer` discovers `subject`.
+    Meet { viewer: usize, subject: usize },
     /// A process starts.
     Boot(usize),
-    /// A process has synced.
+    /// A process finishes its first sync.
     Complete(usize),
-    /// A process that said good-bye ends.
+    /// A process that has sent its `Bye` ends.
     End(usize),
-    /// A look at whether all is well.
+    /// The invariants are checked.
     Check,
 }
 
-/// A restart that was over before anybody could find the old process dead.
+/// A restart that finishes before the old process can be declared dead, and so must cause no gap.
 pub(super) struct QuickRestart {
     /// The process that was killed.
     pub(super) old: usize,
-    /// When.
+    /// The time of the kill.
     pub(super) killed: u64,
-    /// The process that took its place.
+    /// The process that replaced it.
     pub(super) new: usize,
-    /// When.
+    /// The start time of the new process.
     pub(super) booted: u64,
-    /// Members that had found the old one, and had had the time to hear all, but for
-    /// those that wrongly found one of the two dead since.
+    /// The members that had fully synced with the old process, except those that have since wrongly
+    /// declared either process dead.
     pub(super) viewers: Vec<usize>,
-    /// Records that it had had for long enough.
+    /// The old process's records that had had time to propagate.
     pub(super) rows: BTreeMap<u64, Vec<RecordRow>>,
 }
 
 /// A simulated cluster.
 pub(super) struct ClusterSimulation<'a> {
-    /// What is to happen.
     pub(super) history: &'a SimulationHistory,
-    /// How it is broken.
     pub(super) bug: Option<InjectedBug>,
     /// The votes, if members have pools.
     pub(super) voting: Option<VotingScenario>,
-    /// Chance.
     pub(super) rng: SmallRng,
-    /// Milliseconds since the world began.
+    /// The simulation time in milliseconds.
     pub(super) now: u64,
-    /// All processes there ever were.
+    /// All processes, including those that have ended.
     pub(super) processes: Vec<SimulatedProcess>,
-    /// The links between the hosts.
     pub(super) links: NetworkLinks,
     /// Pairs of running processes that are connected, and since when.
     pub(super) connected: BTreeMap<(usize, usize), u64>,
-    /// Who suspects whom, and since when.
+    /// The time at which a viewer began to suspect a subject.
     pub(super) suspects: BTreeMap<(usize, usize), u64>,
-    /// Who is about to find whom.
+    /// The pairs of viewer and subject with a scheduled discovery.
     pub(super) meetings: BTreeSet<(usize, usize)>,
-    /// Restarts that nobody may notice.
+    /// The restarts that must cause no gap.
     pub(super) quick_restarts: Vec<QuickRestart>,
-    /// What went wrong.
+    /// The first invariant violation.
     pub(super) violation: Option<String>,
     /// The process on each host.
     hosts: Vec<Option<usize>>,
     /// The containers on each host.
     containers: Vec<BTreeMap<u64, Vec<RecordRow>>>,
-    /// What is to come.
+    /// The event queue, ordered by time and sequence number.
     events: BinaryHeap<Reverse<(u64, u64, SimulationEvent)>>,
     /// Number of events so far.
     scheduled: u64,
@@ -154,10 +140,7 @@ pub(super) struct ClusterSimulation<'a> {
     started: u64,
 }
 
-// === impl World ===
-
 impl<'a> ClusterSimulation<'a> {
-    /// A world in which nothing has happened.
     pub(super) fn new(history: &'a SimulationHistory, bug: Option<InjectedBug>) -> Self {
         Self {
             history,
@@ -180,7 +163,7 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// Lets it all happen. An error tells what did not hold.
+    /// Runs the history. The error describes the first violated invariant.
     pub(super) fn play(mut self) -> Result<(), String> {
         for (host, at) in (0..self.history.hosts).zip((0..).step_by(10)) {
             self.change(host, 0, true);
@@ -207,14 +190,14 @@ impl<'a> ClusterSimulation<'a> {
         self.violation.map_or(Ok(()), Err)
     }
 
-    /// Has something happen after a while.
+    /// Schedules an event `wait` milliseconds from now.
     pub(super) fn schedule(&mut self, wait: u64, event: SimulationEvent) {
         self.scheduled += 1;
         self.events
             .push(Reverse((self.now + wait, self.scheduled, event)));
     }
 
-    /// Does what a ledger wants, and calls it again when it wants.
+    /// Carries out a state machine's actions and schedules its next tick.
     pub(super) fn after(&mut self, process: usize, actions: ReplicationActions) {
         self.act(process, actions);
         let owner = &mut self.processes[process];
@@ -228,7 +211,7 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// Lets things happen until then, or until something goes wrong.
+    /// Runs events until the time `end` or the first violation.
     fn run_until(&mut self, end: u64) {
         while self.violation.is_none() {
             let Some(Reverse((at, number, event))) = self.events.pop() else {
@@ -244,7 +227,6 @@ impl<'a> ClusterSimulation<'a> {
         self.now = end;
     }
 
-    /// Lets something happen.
     fn handle_event(&mut self, event: SimulationEvent) {
         if let SimulationEvent::Tick(process, _)
         | SimulationEvent::Gossip(process)
@@ -290,7 +272,6 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// A step of the history.
     fn step(&mut self, step: HistoryStep) {
         let count = self.hosts.len();
         match step {
@@ -364,7 +345,7 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// A container starts anew, or stops.
+    /// Starts a container with a new address, or stops it.
     fn change(&mut self, host: usize, key: u64, starts: bool) {
         self.started += 1;
         let [high, low] = u16::try_from(self.started % 60_000).unwrap().to_be_bytes();
@@ -383,7 +364,7 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// A process is told of containers of its host.
+    /// Passes the current state of these containers to a process.
     fn sync_containers(&mut self, process: usize, keys: &[u64]) {
         let owner = &mut self.processes[process];
         let mut changes = Vec::new();
@@ -414,13 +395,13 @@ impl<'a> ClusterSimulation<'a> {
         });
     }
 
-    /// A process starts, unless there is one.
+    /// Starts a process on `host` unless one is there.
     fn boot(&mut self, host: usize) {
         if self.hosts[host].is_some() {
             return;
         }
         let number = self.processes.len();
-        // No clock is compared with another: each shows what it likes.
+        // Clocks are never compared, so each gets a random offset.
         let epoch = an_instant() + Duration::from_secs(self.rng.random_range(0..1_000_000));
         let rules = ReplicationRules {
             dead_hold: Duration::from_millis(self.history.dead_hold),
@@ -465,7 +446,7 @@ impl<'a> ClusterSimulation<'a> {
         self.schedule(first, SimulationEvent::PushPull(number));
     }
 
-    /// A process is killed.
+    /// Kills the process on `host`.
     fn crash(&mut self, host: usize) {
         if let Some(process) = self.hosts[host].take() {
             self.begin_quick_restart(process);
@@ -474,7 +455,7 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// A process says good-bye, and ends a little later.
+    /// Makes the process on `host` send its `Bye` and end shortly afterwards.
     fn leave(&mut self, host: usize) {
         if let Some(process) = self.running_at(host) {
             self.call(process, ReplicationState::leave);
@@ -483,7 +464,7 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// A process that said good-bye ends, and membership tells those near.
+    /// Ends a leaving process and notifies the directly connected members.
     fn end(&mut self, process: usize) {
         let host = self.processes[process].host;
         if self.processes[process].state != SimulatedProcessState::Leaving {
@@ -500,7 +481,7 @@ impl<'a> ClusterSimulation<'a> {
         self.links_changed();
     }
 
-    /// A process that stands still goes on.
+    /// Resumes the suspended process on `host`.
     fn resume(&mut self, host: usize) {
         let Some(process) = self.hosts[host] else {
             return;
@@ -510,7 +491,7 @@ impl<'a> ClusterSimulation<'a> {
             return;
         }
         owner.state = SimulatedProcessState::Running;
-        // It could not find out anything in the meantime.
+        // The process could not notice anything while it was suspended.
         for since in owner.offline.values_mut() {
             *since = self.now;
         }
@@ -523,7 +504,6 @@ impl<'a> ClusterSimulation<'a> {
         self.sync_containers(process, &keys);
     }
 
-    /// Messages arrive at a host.
     fn deliver(&mut self, from: usize, to: usize, messages: Vec<Bytes>) {
         let Some(process) = self.hosts[to].filter(|_| self.links.is_up(from, to)) else {
             return;
@@ -544,7 +524,7 @@ impl<'a> ClusterSimulation<'a> {
         }
     }
 
-    /// Calls a ledger.
+    /// Calls a process's state machine and carries out the resulting actions.
     fn call(
         &mut self,
         process: usize,
@@ -556,13 +536,13 @@ impl<'a> ClusterSimulation<'a> {
         self.after(process, actions);
     }
 
-    /// The process that runs on a host.
+    /// Returns the running process on `host`.
     fn running_at(&self, host: usize) -> Option<usize> {
         self.hosts[host].filter(|process| self.processes[*process].is_running())
     }
 }
 
-/// Some instant: there is no other way to have one.
+/// Returns an arbitrary instant, which can only be obtained from the clock.
 #[expect(
     clippy::disallowed_methods,
     reason = "instants are made from nothing else"

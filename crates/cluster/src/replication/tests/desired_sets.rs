@@ -1,4 +1,4 @@
-//! What publishers are told of other members.
+//! Tests of the desired sets that publishers get from other members.
 
 use portolan_feed::DesiredRecord;
 use portolan_feed::JobLeader;
@@ -174,7 +174,7 @@ fn oversized_desired_set_is_reported_at_both_ends() {
     assert!(others(&mut fixture).incomplete_reason.is_some());
 }
 
-/// What a publisher of this member is told.
+/// Offers the job and returns the cluster state for this member's publishers.
 fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
     fixture.act(|replication, now| {
         replication.set_desired(Some(Arc::default()), [(JOB, true)].into(), now)
@@ -182,7 +182,7 @@ fn others(fixture: &mut ReplicationFixture) -> PeerPublishState {
     fixture.replication.others(fixture.now)
 }
 
-/// A member wants one name, and offers the job.
+/// Returns a desired set with one name and an offer for the job.
 fn desired_set(from: &MemberId, version: u64, is_able: bool) -> Message {
     let RecordRow { owner, rdata, ttl } = row("app.example.org", 1);
     let record = DesiredRecord {

@@ -23,7 +23,7 @@ proptest! {
             let actions = fixture.advance(wait);
             prop_assert!(actions.sends.len() < 500 && actions.gossip.len() < 500);
         }
-        // No more is known than there are members, and each is bounded.
+        // Messages must not create state for additional members.
         prop_assert!(fixture.replication.views(fixture.now).len() <= 4);
     }
 

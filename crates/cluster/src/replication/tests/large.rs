@@ -1,29 +1,23 @@
-//! As many members as few have.
+//! Tests of unusually large clusters.
 
 use rand::RngExt as _;
 
 use super::*;
 
-/// So many members.
 const MEMBERS: usize = 120;
 
-/// One datagram of so many is lost.
+/// One in this many datagrams is lost.
 const LOSS: u32 = 10;
 
-/// Members that know one another, and a network that loses datagrams.
+/// A fully connected cluster on a lossy network.
 struct LargeCluster {
-    /// The members, by number.
     replicas: Vec<ReplicationState>,
-    /// The time.
     now: Instant,
-    /// What is lost.
     rng: SmallRng,
 }
 
-// === impl Crowd ===
-
 impl LargeCluster {
-    /// So many members, each of which knows that the others are there.
+    /// Creates `count` members that all consider each other online.
     #[expect(clippy::disallowed_methods, reason = "any instant will do")]
     fn new(count: usize) -> Self {
         let now = Instant::now();
@@ -47,7 +41,6 @@ impl LargeCluster {
         cluster
     }
 
-    /// So much time passes.
     fn advance(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
@@ -62,7 +55,7 @@ impl LargeCluster {
         }
     }
 
-    /// Messages arrive, what they lead to as well.
+    /// Delivers messages, and any that they trigger.
     fn deliver(&mut self, sends: Vec<OutgoingMessage>) {
         let mut sends = VecDeque::from(sends);
         while let Some(send) = sends.pop_front() {
@@ -74,7 +67,7 @@ impl LargeCluster {
         }
     }
 
-    /// How long ago a member last heard a heartbeat of another, at worst.
+    /// Returns the age of the oldest heartbeat that any member has of another.
     fn oldest_beat(&self) -> Duration {
         let members = self
             .replicas
@@ -121,17 +114,14 @@ fn digests_of_one_heartbeat_cover_all_sets_and_are_bounded() {
     assert!((2..=32).contains(&digests), "{digests}");
 }
 
-/// The member of a number.
 fn member(number: usize) -> MemberId {
     id(&format!("n{number}"), 1)
 }
 
-/// The number of a member.
 fn number(member: &MemberId) -> usize {
     member.name().trim_start_matches('n').parse().unwrap()
 }
 
-/// Where it is reached.
 fn address(number: usize) -> SocketAddr {
     SocketAddr::new(
         IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),

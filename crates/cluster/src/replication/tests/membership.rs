@@ -70,7 +70,7 @@ fn failed_member_records_are_kept_for_dead_hold() {
     assert_eq!(fixture.served(), ["a/7"]);
     let actions = fixture.advance(1);
     assert_eq!(withdrawals(&actions), [WithdrawalReason::Failed]);
-    // Back within the hold: the table is told nothing.
+    // A return within the hold time causes no table change.
     fixture.joined(&a, 2);
     fixture.act(|replication, now| replication.left(a.clone(), now));
     fixture.advance(1_000);
@@ -99,7 +99,7 @@ fn departed_member_is_served_for_its_hold_and_never_again() {
     fixture.advance(399);
     assert_eq!(fixture.served(), ["a/7"]);
     assert_eq!(withdrawals(&fixture.advance(1)), [WithdrawalReason::Left]);
-    // Whatever others still believe.
+    // This holds even if others still consider it online.
     fixture.act(|replication, now| {
         replication.roster(&[(a.clone(), at(2), ProtocolFeatures::OURS)], now)
     });
@@ -237,7 +237,7 @@ fn previous_instance_is_replaced_once_the_new_one_is_complete_and_announces_it()
     fixture.joined(&a, 2);
     fixture.receive(&snapshot(&a, 1, 9, &[7]));
     assert_eq!(fixture.table.keys().collect::<Vec<_>>(), [&(b.clone(), 7)]);
-    // Nobody replaces who has another name, or another address.
+    // A member with another name or address cannot replace it.
     let (c, d) = (id("c", 1), id("a", 3));
     for (other, address) in [(&c, 2), (&d, 4)] {
         fixture.joined(other, address);
@@ -317,10 +317,10 @@ fn mentioned_members_are_awaited_before_settling() {
     );
     fixture.receive(&snapshot(&b, 1, 3, &[7]));
     assert!(fixture.replication.is_settled());
-    // A former life of ours is not on its way.
+    // A previous instance of this member is not awaited.
     fixture.receive(&digest(&a, &id("me", 7), 3, 1));
     assert!(fixture.replication.is_settled());
-    // Nobody is waited for in vain.
+    // The wait for a member that never joins times out.
     fixture.receive(&digest(&a, &id("c", 1), 3, 1));
     assert!(!fixture.replication.is_settled());
     fixture.advance(4_000);
@@ -331,7 +331,7 @@ fn mentioned_members_are_awaited_before_settling() {
 fn restart_at_the_same_address_is_not_a_name_collision() {
     let mut fixture = ReplicationFixture::new();
     fixture.with_a();
-    // Killed and started again, before anybody noticed.
+    // The member is killed and restarted before the failure is detected.
     fixture.joined(&id("a", 2), 2);
     let actions = fixture.advance(20_000);
     let clashes = |actions: &ReplicationActions| {
@@ -349,7 +349,7 @@ fn own_previous_instance_is_not_awaited() {
     let mut fixture = ReplicationFixture::new();
     let me = fixture.replication.me.clone();
     fixture.joined(&me, 1);
-    // Killed a moment ago, and not yet missed.
+    // The previous instance was just killed, and its failure is not detected yet.
     fixture.joined(&id(me.name(), 77), 1);
     assert!(pulls(&fixture.advance(5_000)).is_empty());
     assert!(fixture.replication.is_settled());

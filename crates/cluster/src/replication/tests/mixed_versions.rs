@@ -1,9 +1,9 @@
-//! Members that understand less than others.
+//! Tests of clusters whose members support different features.
 
 use super::*;
 use crate::features::DERIVED_KEY_BIT;
 
-/// What a member of the first release understands.
+/// The features of the first release.
 const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     standby: false,
     derived: false,
@@ -112,7 +112,7 @@ fn member_with_an_incomplete_copy_is_not_pulled_from() {
         pulled_from.map(|(to, _)| to).collect::<BTreeSet<_>>()
     };
     assert_eq!(pulled_from(&a), ["a".to_owned()].into());
-    // Nobody was told less of this one.
+    // All copies of this set are complete.
     let of_older = pulled_from(&older);
     assert!(of_older.contains("old") && of_older.contains("older"));
 }
@@ -129,7 +129,7 @@ fn unknown_message_kinds_are_skipped() {
     let actions = fixture.act(|replication, now| replication.receive(&both, now));
     assert_eq!(actions.gossip, [known]);
     assert_eq!(fixture.served(), ["a/7", "a/8"]);
-    // It is shorter than it says.
+    // The message is shorter than its length field.
     let cut = fixture.act(|replication, now| replication.receive(&unknown[..5], now));
     assert!(matches!(
         cut.notices[..],
@@ -137,21 +137,20 @@ fn unknown_message_kinds_are_skipped() {
     ));
 }
 
-/// A source of this member has a record on standby.
+/// Returns a local source with one record on standby.
 fn standby(key: u64) -> LocalChange {
     let mut change = local(key);
     change.rows = change.rows.into_iter().map(RecordRow::standby).collect();
     change
 }
 
-/// A source has a record, and another one on standby.
+/// Returns a local source with one normal record and one on standby.
 fn mixed(key: u64) -> LocalChange {
     let mut change = local(key);
     change.rows.push(row("other.lan", 9).standby());
     change
 }
 
-/// The sources of a set.
 fn entries(changes: &[LocalChange]) -> Vec<(u64, SourceRecords)> {
     let entry = |change: &LocalChange| {
         let (origin, rows) = (Arc::clone(&change.origin), change.rows.clone());
@@ -160,7 +159,7 @@ fn entries(changes: &[LocalChange]) -> Vec<(u64, SourceRecords)> {
     changes.iter().map(entry).collect()
 }
 
-/// A set with these sources, complete.
+/// Returns a complete snapshot with these sources.
 fn set(owner: &MemberId, version: u64, changes: &[LocalChange]) -> Message {
     Message::Snapshot(SetSnapshot {
         owner: owner.clone(),
@@ -170,7 +169,7 @@ fn set(owner: &MemberId, version: u64, changes: &[LocalChange]) -> Message {
     })
 }
 
-/// Asks for a set of which nothing is known.
+/// Returns a pull request from a member that has no copy of the set.
 fn pull(from: &MemberId, owner: &MemberId) -> Message {
     Message::Pull(PullRequest {
         from: from.clone(),

@@ -1,4 +1,4 @@
-//! What members of the first release write and read (`tests/released`).
+//! Tests of wire compatibility with the first release, using the recordings in `tests/released`.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use portolan_proto::Rdata;
 use super::*;
 use crate::features::ProtocolFeatures;
 
-/// What a member of the first release understands.
+/// The features of the first release.
 const FIRST_RELEASE: ProtocolFeatures = ProtocolFeatures {
     standby: false,
     derived: false,
@@ -61,7 +61,7 @@ fn recorded_messages_of_the_first_release_are_accepted() {
     assert!(fixture.served().is_empty());
 }
 
-/// What a member writes in its life: a message of each kind, by name.
+/// Returns one named message of each kind, produced over a member's lifetime.
 fn frames() -> Vec<(&'static str, Bytes)> {
     let mut fixture = ReplicationFixture::new();
     let (old, a) = (id("old", 1), id("a", 1));
@@ -104,14 +104,14 @@ fn frames() -> Vec<(&'static str, Bytes)> {
     frames
 }
 
-/// The first message of a kind.
+/// Returns the first message of a kind.
 fn first(actions: &ReplicationActions, kind: u8) -> Bytes {
     let sends = actions.sends.iter().map(|send| &send.octets);
     let mut all = sends.chain(&actions.gossip);
     all.find(|octets| octets[1] == kind).unwrap().clone()
 }
 
-/// A source with a record of each type.
+/// Returns a source with a record of each type.
 fn every_type() -> LocalChange {
     let mut change = local(1);
     let mut add = |owner: &str, rdata| {
@@ -129,12 +129,12 @@ fn every_type() -> LocalChange {
     change
 }
 
-/// A member of the first release joins.
+/// Makes a member of the first release join.
 fn meet(fixture: &mut ReplicationFixture, who: &MemberId, address: u8) {
     fixture.joined_with(who, address, FIRST_RELEASE);
 }
 
-/// What the first release wrote.
+/// Reads a message that the first release recorded.
 fn recorded(name: &str) -> Bytes {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     fs::read(directory.join(name)).unwrap().into()

@@ -33,7 +33,7 @@ fn deltas_are_applied_in_order_and_relayed_once() {
     assert_eq!(fixture.served(), ["a/8"]);
     let again = fixture.receive(&second);
     assert!(again.gossip.is_empty() && again.changes.is_empty());
-    // One that overlaps what is known.
+    // This delta overlaps with changes that are already applied.
     fixture.receive(&delta(&a, 2, vec![put(8), SetChange::Remove(7), put(9)]));
     assert_eq!(fixture.served(), ["a/8", "a/9"]);
     assert!(fixture.advance(300).sends.iter().all(|send| !send.reliable));
@@ -84,7 +84,7 @@ fn buffered_deltas_are_limited() {
         fixture.receive(&delta(&a, first, vec![put(first)]));
     }
     fixture.receive(&delta(&a, 2, vec![put(2)]));
-    // The one that was there is among them.
+    // The existing source is among those that the deltas put.
     assert_eq!(fixture.served().len(), 1 + 64);
     assert_eq!(pulls(&fixture.advance(300)).len(), 1, "for the rest");
 }
@@ -160,10 +160,10 @@ fn pull_is_answered_by_any_member_with_a_newer_copy() {
     assert_eq!(sent(&fixture.receive(&pull(&b, &me, 0))).len(), 1);
     assert_eq!(sent(&fixture.receive(&pull(&b, &a, 1))), []);
     assert_eq!(sent(&fixture.receive(&pull(&b, &me, 1))), []);
-    // Nothing is told of who is not there.
+    // The set of an offline member is not sent.
     fixture.act(|replication, now| replication.left(a.clone(), now));
     assert_eq!(sent(&fixture.receive(&pull(&b, &a, 0))), []);
-    // Who asks before it is known is answered when it is.
+    // A pull from an unknown member is answered once it joins.
     let c = id("c", 1);
     assert_eq!(sent(&fixture.receive(&pull(&c, &me, 0))), []);
     assert_eq!(sent(&fixture.joined(&c, 4)).len(), 1);
@@ -212,7 +212,7 @@ fn a_later_version_of_ours_that_we_never_wrote_begins_a_new_epoch() {
         ),
         (2, 2, 0)
     );
-    // The beat goes on from where it was.
+    // The heartbeat continues from the value that the peer has seen.
     let digests = sent(&fixture.advance(1_100));
     let beat = digests.iter().find_map(|(_, message)| match message {
         Message::Digest(digest) => Some(digest.entries[0].beat),
@@ -241,13 +241,10 @@ fn a_higher_epoch_replaces_whatever_there_was() {
     assert_eq!(fixture.served(), ["a/1", "a/9"]);
 }
 
-/// In order.
+/// Sorts `member/key` strings by their numeric key.
 trait SortedByKey {
-    /// The same, in order.
     fn sorted(self) -> Self;
 }
-
-// === impl Vec ===
 
 impl SortedByKey for Vec<String> {
     fn sorted(mut self) -> Self {
@@ -315,13 +312,13 @@ fn pull_responses_are_rate_limited_per_member() {
     assert!(octets > 8 << 20 && octets <= 17 << 20, "{octets}");
     assert!(refused > 9_000, "{refused}");
     assert_eq!(request(&mut fixture, 100).0, 0);
-    // Whoever asks in earnest is answered again soon.
+    // A legitimate requester is answered again soon.
     fixture.advance(2_000);
     let (octets, _) = request(&mut fixture, 1);
     assert!(octets > 0);
     let (octets, _) = request(&mut fixture, 1_000);
     assert!(octets <= 2 << 20, "{octets}");
-    // Another member is not held up by that.
+    // The budget of another member is not affected.
     let b = id("b", 1);
     fixture.joined(&b, 3);
     let pull = Message::Pull(PullRequest {

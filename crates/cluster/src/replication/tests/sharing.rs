@@ -64,7 +64,7 @@ fn change_is_sent_directly_to_some_members_and_bye_to_all() {
     assert_eq!((actions.sends.len(), actions.gossip.len()), (50, 1));
     let recipients: BTreeSet<_> = actions.sends.iter().map(|send| &send.to).collect();
     assert_eq!(recipients.len(), 40);
-    // Then there is silence.
+    // Nothing is sent after the `Bye`.
     assert!(fixture.local(vec![local(2)]).gossip.is_empty());
     assert!(fixture.advance(5_000).sends.is_empty());
 }
@@ -127,16 +127,16 @@ fn oversized_source_is_reported_and_does_not_block_others() {
     });
     assert!(named, "{:?}", actions.notices);
     fixture.advance(100);
-    // What goes on fitting is not withdrawn for a moment.
+    // Sources that still fit are not withdrawn, even briefly.
     let actions = fixture.act(|replication, now| replication.set_rules(rules(4), now));
     assert_eq!(limit_notices(&actions), [(10, 2, 4)]);
     assert!(actions.gossip.is_empty());
-    // Another one that is smaller is shared, and none of it is told again.
+    // A smaller source is shared, without a new notice.
     assert_eq!(limit_notices(&fixture.local(vec![local(4)])), []);
     assert_eq!(fixture.replication.views(fixture.now)[0].records, 3);
 }
 
-/// How many records are not shared, are, and may be, if that was told.
+/// Returns the unshared count, shared count and limit of each `TooMany` notice.
 fn limit_notices(actions: &ReplicationActions) -> Vec<(usize, usize, usize)> {
     let limit_notices = |notice: &ReplicationNotice| match notice {
         ReplicationNotice::TooMany {
@@ -171,7 +171,7 @@ fn oversized_sets_are_rejected_and_existing_records_stay() {
         vec![put(1), put(2)]
     ))));
     assert_eq!(fixture.served(), ["a/1", "a/7"]);
-    // It is left alone for a while, and asked again after that.
+    // The set is not pulled for a while, and then pulled again.
     fixture.receive(&digest(&a, &a, 9, 1));
     assert_eq!(pulls(&fixture.advance(29_000)), []);
     fixture.advance(2_000);
@@ -235,7 +235,7 @@ fn invalid_rows_are_skipped_individually_and_kept_for_other_members() {
         })
         .collect();
     assert_eq!(refused, [1, 1]);
-    // Other rules, other rows.
+    // Changing the rules changes which rows are served.
     fixture.act(|replication, now| replication.set_rules(ReplicationRules::default(), now));
     assert_eq!(fixture.table.values().map(Vec::len).sum::<usize>(), 2);
     // Another member gets what the owner wrote.
@@ -288,7 +288,7 @@ fn exchange_covers_all_members_and_needs_no_reply() {
         panic!("not a digest");
     };
     assert_eq!((digest.entries.len(), digest.reply), (101, true));
-    // Digests in datagrams are parts that begin where the last one ended.
+    // Each digest datagram continues where the previous one ended.
     let mut covered = BTreeSet::new();
     for (_, message) in sent(&fixture.advance(6_000)) {
         if let Message::Digest(digest) = message {

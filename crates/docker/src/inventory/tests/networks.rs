@@ -7,7 +7,7 @@ fn a_network_of_compose_is_found_by_the_name_in_the_compose_file() {
     for (networks, expected) in [
         (&["shop_default", "shop_lan"][..], "A(192.0.2.11)"),
         (&["lan", "shop_lan"], "A(192.0.2.10)"),
-        // That of another project.
+        // The `lan` network of another project does not match.
         (&["blog_lan", "shop_default"], "A(192.0.2.1)"),
     ] {
         for (own_networks, target) in [
@@ -93,12 +93,12 @@ fn address_reassigned_to_another_container_is_no_longer_served() {
         let died = world.event(event("c1", EventAction::Die)).inspect.remove(0);
         world.advance(60_000);
         assert_eq!(world.served(), ["c1 web.example. (standby)"]);
-        // One that has another address takes nothing.
+        // A container with a different address does not displace it.
         world.start_with_address("c2", names, target, "192.0.2.11");
         assert!(world.is_served("c1"), "{names} {target:?}");
         world.start_with_address("c3", names, target, "192.0.2.10");
         assert!(!world.is_served("c1"), "{names} {target:?}");
-        // What was asked before changes nothing, and it comes back with another one.
+        // The earlier inspection changes nothing, and the container returns with another address.
         world.inspected(
             &died,
             InspectionResult::Found(restarting("c1", "web.example")),
@@ -106,7 +106,7 @@ fn address_reassigned_to_another_container_is_no_longer_served() {
         assert!(!world.is_served("c1"), "{names} {target:?}");
         world.start_with_address("c1", "web.example", None, "192.0.2.12");
         assert!(world.is_served("c1"), "{names} {target:?}");
-        // Nobody is inspected without a reason.
+        // No container is inspected without a reason.
         let mut start = started("c4", "d.example");
         let target = (crate::TARGET_LABEL.to_owned(), "host".to_owned());
         start.labels.extend([target]);
@@ -131,7 +131,7 @@ fn reassigned_address_is_also_detected_from_a_list() {
 }
 
 impl InventoryFixture {
-    /// A container starts, and has an address by an inspection if one is asked for.
+    /// Starts a container, and answers any requested inspection with `address`.
     fn start_with_address(&mut self, id: &str, names: &str, target: Option<&str>, address: &str) {
         let mut start = started(id, names);
         let target = target.map(|it| (crate::TARGET_LABEL.to_owned(), it.to_owned()));
@@ -147,12 +147,11 @@ impl InventoryFixture {
         }
     }
 
-    /// Whether there are names of a container.
     fn is_served(&self, id: &str) -> bool {
         self.served().iter().any(|line| line.starts_with(id))
     }
 
-    /// The engine lists these containers.
+    /// Applies a container list with these JSON entries.
     fn listed(&mut self, containers: &[serde_json::Value]) -> InventoryActions {
         self.inventory.begin_list(self.now);
         let list = serde_json::Value::from(containers).to_string();
@@ -163,8 +162,8 @@ impl InventoryFixture {
     }
 }
 
-/// A container of the project `shop` in some networks, as a list shows it: with the address
-/// 192.0.2.10 in the first of them, and the following ones in the others.
+/// Builds the list entry of a container of the project `shop`. It has the address 192.0.2.10 in the
+/// first of `networks` and consecutive addresses in the others.
 fn in_networks(id: &str, target: Option<&str>, networks: &[&str]) -> serde_json::Value {
     let mut labels = labels("web.example");
     let project = "com.docker.compose.project".to_owned();
@@ -186,7 +185,7 @@ fn in_networks(id: &str, target: Option<&str>, networks: &[&str]) -> serde_json:
     })
 }
 
-/// Where the names point that the table is told of.
+/// Returns the record data of all emitted rows.
 fn data(actions: &InventoryActions) -> Vec<String> {
     let rows = actions.changes.iter().flat_map(|change| &change.rows);
     rows.map(|row| format!("{:?}", row.rdata)).collect()

@@ -1,4 +1,4 @@
-//! Tests of names that patterns make.
+//! Tests of names that are derived from patterns.
 
 use portolan_text::NamePattern;
 use portolan_text::PatternSegment;
@@ -7,7 +7,7 @@ use portolan_text::Placeholder;
 use super::*;
 use crate::pattern::DerivedNames;
 
-/// An inventory, and the names in the two layers that it tells.
+/// An inventory together with the names that it has emitted to both layers.
 struct PatternFixture {
     inventory: ContainerInventory,
     rows: BTreeMap<(LayerId, RecordSource), Vec<String>>,
@@ -120,7 +120,7 @@ fn aliases_are_inspected_when_they_may_have_changed() {
         let expected: Vec<String> = aliases.iter().map(|it| format!("{it}.lan.")).collect();
         assert_eq!(table.derived(), expected);
     }
-    // Another connection does not know what it has missed.
+    // A new connection may have missed events.
     table.inventory.forget_requests();
     assert_eq!(table.event("a", EventAction::Unpause).len(), 1);
 }
@@ -184,7 +184,7 @@ fn derived_names_follow_the_host_addresses() {
     assert_eq!(table.derived(), ["a.lan.", "b.lan."]);
 }
 
-/// One pattern, a value below `lan`.
+/// Returns the single pattern `{placeholder}.lan`.
 fn derived(placeholder: Placeholder) -> DerivedNames {
     let parts = vec![
         PatternSegment::Value(placeholder),
@@ -198,7 +198,6 @@ fn derived(placeholder: Placeholder) -> DerivedNames {
 }
 
 impl PatternFixture {
-    /// An inventory with one pattern, a value below `lan`.
     fn new(placeholder: Placeholder) -> Self {
         let world = InventoryFixture::new(|config| config.derived = Some(derived(placeholder)));
         Self {
@@ -208,8 +207,8 @@ impl PatternFixture {
         }
     }
 
-    /// Something happens to the one container, which has that name then. Gives what is
-    /// asked for.
+    /// Applies an event to the only container, which is called `name` afterwards. Returns the
+    /// requested inspections.
     fn event(&mut self, name: &str, action: EventAction) -> Vec<InspectionRequest> {
         let mut labels = labels("app.example");
         for key in ["service", "project"] {
@@ -226,14 +225,12 @@ impl PatternFixture {
         requested
     }
 
-    /// Time goes by.
     fn advance(&mut self, millis: u64) {
         self.now += Duration::from_millis(millis);
         let actions = self.inventory.handle_timeout(self.now);
         self.apply(actions);
     }
 
-    /// Does what the table does.
     fn apply(&mut self, actions: InventoryActions) {
         for change in actions.changes {
             let at = (change.layer, change.source);
@@ -245,7 +242,7 @@ impl PatternFixture {
         }
     }
 
-    /// The names in the layer of patterns, sorted.
+    /// Returns the sorted names in the layer of derived names.
     fn derived(&self) -> Vec<&str> {
         let of_patterns = self.rows.iter().filter(|((layer, _), _)| layer.0 == 2);
         let names = of_patterns.flat_map(|(_, names)| names);

@@ -20,7 +20,7 @@ fn refused_containers_are_retried_in_rotation_with_backoff() {
 #[test]
 fn successful_retry_triggers_inspection_of_the_other_containers() {
     let mut world = refusing(&["c1", "c2", "c3"]);
-    // One that may be inspected says nothing of the others.
+    // A successful inspection of a new container says nothing about the refused ones.
     let ticket = world.event(started("c4", "d.example")).inspect.remove(0);
     let found = |id: &str| InspectionResult::Found(observed(id, "web.example"));
     assert_eq!(world.inspected(&ticket, found("c4")).inspect, []);
@@ -47,7 +47,7 @@ fn refusals_are_forgotten_with_their_containers() {
     );
 }
 
-/// Containers that run, and whose inspections have been refused.
+/// Returns a fixture with running containers whose inspections were refused.
 fn refusing(ids: &[&str]) -> InventoryFixture {
     let mut world = InventoryFixture::new(|config| config.healthy_only = true);
     for id in ids {

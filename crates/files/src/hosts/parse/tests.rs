@@ -283,7 +283,7 @@ fn config() -> HostsConfig {
     }
 }
 
-/// The rows as one line of text.
+/// Formats the rows as one line of text.
 fn format_rows(parsed: &ParsedHosts) -> String {
     let rows: Vec<String> = parsed
         .rows

@@ -10,7 +10,6 @@ use crate::fixture::BATCH_TIMEOUT;
 use crate::fixture::RunningTask;
 use crate::hosts::InlineLine;
 
-/// Files of one test, and what is counted.
 type HostsFixture = fixture::FilesFixture<HostsMetrics>;
 
 #[tokio::test]
@@ -166,7 +165,7 @@ async fn an_unreadable_file_keeps_its_rows() {
     let mut hosts = fixture.start(fixture.config(&["hosts"]));
     hosts.first().await;
     fixture.remove("hosts");
-    // A link to itself is an error to every user, also to root.
+    // A symlink loop is an error for every user, including root.
     symlink("hosts", fixture.path("hosts")).unwrap();
     hosts.assert_no_batch(Duration::from_millis(2600)).await;
 }
@@ -322,7 +321,8 @@ impl HostsFixture {
         fs::remove_file(self.path(tail)).unwrap();
     }
 
-    /// A directive that would find a change by polling after a minute only.
+    /// Returns a configuration that polls only once a minute, so that tests depend on
+    /// notifications.
     fn config(&self, paths: &[&str]) -> HostsConfig {
         HostsConfig {
             paths: paths.iter().map(|tail| self.text(tail)).collect(),
@@ -337,7 +337,7 @@ impl HostsFixture {
         })
     }
 
-    /// Value of a gauge for a file.
+    /// Returns the value of the gauge `name` for a file.
     fn value(&self, name: &str, path: &str) -> Option<f64> {
         let families = self.registry.gather();
         let family = families.iter().find(|family| family.name() == name)?;
@@ -346,7 +346,7 @@ impl HostsFixture {
         Some(metric.get_gauge().get_value())
     }
 
-    /// Files that are counted.
+    /// Returns the files that have a series in `coredns_hosts_entries`.
     fn labels(&self) -> Vec<String> {
         let families = self.registry.gather();
         let family = families

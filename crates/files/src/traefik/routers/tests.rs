@@ -284,7 +284,7 @@ fn parse_errors_report_their_line() {
     assert!(matches!(error, TraefikFileError::NotUtf8 { line: 1 }));
 }
 
-/// Each of these would take hours or all memory if it were taken at its word.
+/// Without limits, each of these inputs would take hours or exhaust the memory.
 #[test]
 #[expect(
     clippy::disallowed_methods,
@@ -356,7 +356,7 @@ fn variables() -> EnvVariables {
         .into()
 }
 
-/// Parts of files.
+/// The fragments from which random files are assembled.
 const PARTS: &[&str] = &[
     "http",
     "routers",

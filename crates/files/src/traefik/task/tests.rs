@@ -9,7 +9,6 @@ use crate::fixture;
 use crate::fixture::RunningTask;
 use crate::traefik::EnvVariables;
 
-/// Files of one test, and what is counted.
 type TraefikFixture = fixture::FilesFixture<TraefikMetrics>;
 
 #[tokio::test]
@@ -354,7 +353,8 @@ impl TraefikFixture {
         Self::with(TraefikMetrics::register)
     }
 
-    /// A directive that would find a change by polling after a minute only.
+    /// Returns a configuration that polls only once a minute, so that tests depend on
+    /// notifications.
     fn config(&self) -> TraefikConfig {
         let addresses = vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
         TraefikConfig {
@@ -369,7 +369,7 @@ impl TraefikFixture {
         })
     }
 
-    /// Value of a family that has no labels.
+    /// Returns the value of a gauge or counter without labels.
     fn value(&self, name: &str) -> f64 {
         let families = self.registry.gather();
         let family = families.iter().find(|family| family.name() == name);
@@ -378,12 +378,12 @@ impl TraefikFixture {
     }
 }
 
-/// A file with one router for a name below `example`.
+/// Returns a file with one router for the name `<label>.example`.
 fn rule(label: &str) -> String {
     format!("http:\n  routers:\n    r:\n      rule: Host(`{label}.example`)\n")
 }
 
-/// A file with a router for each variable.
+/// Returns a file with one router for each variable.
 fn templated(variables: &[&str]) -> String {
     let routers: String = variables
         .iter()

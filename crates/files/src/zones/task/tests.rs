@@ -9,25 +9,21 @@ use tokio::time::timeout;
 
 use super::*;
 
-/// A zone file with a serial and an address.
+/// Returns a zone file with the given serial and last address octet.
 fn text(serial: u32, address: u8) -> String {
     format!("$TTL 60\n@ SOA ns a {serial} 2 3 4 5\n@ NS ns\nns A 192.0.2.{address}\n")
 }
 
-/// A task under test.
+/// A running zone file task with its scratch directory.
 struct ZoneTaskFixture {
-    /// The directory of its files.
     dir: TempDir,
-    /// What it serves.
     zones: watch::Receiver<ZoneMap>,
-    /// Ends it.
     _stop: tokio_util::sync::DropGuard,
 }
 
-// === impl Running ===
-
 impl ZoneTaskFixture {
-    /// Starts with these files: the one called `db`, or those of the directory.
+    /// Writes `files` and starts a task, for the file `db` or for the whole directory, depending on
+    /// `naming`.
     async fn start(files: &[(&str, &str)], naming: ZoneNaming) -> Result<Self, ParseError> {
         let dir = TempDir::new().unwrap();
         for (name, text) in files {
@@ -52,19 +48,19 @@ impl ZoneTaskFixture {
         })
     }
 
-    /// The same with the one zone `a.test`.
+    /// Starts a task that loads the file `db` as the zone `a.test`.
     async fn one(files: &[(&str, &str)]) -> Result<Self, ParseError> {
         Self::start(files, ZoneNaming::Fixed(vec!["a.test".parse().unwrap()])).await
     }
 
-    /// Puts a text in the place of a file, as an editor does.
+    /// Replaces a file by renaming a new one over it, as editors do.
     fn write(&self, name: &str, text: &str) {
         let aside = self.dir.path().join(".aside");
         fs::write(&aside, text).unwrap();
         fs::rename(aside, self.dir.path().join(name)).unwrap();
     }
 
-    /// Serial and last octet of the address of a zone, if it is served.
+    /// Returns the serial and the last address octet of a zone, if it is served.
     fn served(&self, apex: &str) -> Option<(u32, u8)> {
         let zones = self.zones.borrow();
         let apex: Name = apex.parse().unwrap();
@@ -79,7 +75,7 @@ impl ZoneTaskFixture {
         Some((zone.soa().serial, address))
     }
 
-    /// Waits until a zone is served so.
+    /// Waits until `served` returns `expected` for a zone.
     async fn until(&mut self, apex: &str, expected: Option<(u32, u8)>) {
         let served = async {
             while self.served(apex) != expected {
@@ -97,7 +93,7 @@ async fn a_valid_change_is_served_and_an_invalid_one_is_not() {
     assert_eq!(running.served("a.test"), Some((1, 1)));
     running.write("db", &text(5, 2));
     running.until("a.test", Some((5, 2))).await;
-    // The serial did not rise.
+    // The serial has not increased.
     running.write("db", &text(5, 33));
     running.until("a.test", Some((6, 33))).await;
     running.write("db", &format!("{}x A 192.0.2.256\n", text(9, 4)));
