@@ -1,12 +1,12 @@
-//! Messages that quote the configuration, kept to a length that can be read.
+//! Shortens diagnostics that quote the configuration.
 //!
-//! A word of a configuration may have any length: a file given by mistake is one
-//! of megabytes.
+//! A word in a configuration can have any length: a wrong file may contain one of several
+//! megabytes.
 
 use std::borrow::Cow;
 
-/// A message whose long words, and which itself, have lost their middle. What
-/// stands around a word, such as the quotes and the remedy, is kept.
+/// Shortens a long message by eliding the middle of its long words, and then of the whole message.
+/// The text around a word, such as quotes and the remedy, is kept.
 pub(crate) fn abbreviate(message: String) -> String {
     if message.len() <= MAX_UNABBREVIATED_LEN {
         return message;
@@ -18,7 +18,8 @@ pub(crate) fn abbreviate(message: String) -> String {
     elide_middle(&short, MAX_MESSAGE_CHARS).into_owned()
 }
 
-/// A text of `limit` characters at most, or its beginning and its end.
+/// Returns `text` if it has at most `limit` characters, otherwise its beginning and end joined by
+/// `...`.
 fn elide_middle(text: &str, limit: usize) -> Cow<'_, str> {
     let tail = limit / 4;
     let mut from = text.char_indices().skip(limit - tail);
@@ -31,13 +32,13 @@ fn elide_middle(text: &str, limit: usize) -> Cow<'_, str> {
     Cow::Owned([beginning.unwrap_or(text), "...", end.unwrap_or_default()].concat())
 }
 
-/// Messages of so many octets are left as they are.
+/// Messages up to this length in bytes are never shortened.
 const MAX_UNABBREVIATED_LEN: usize = 300;
 
-/// Characters of a word in a longer one.
+/// The maximum number of characters kept of a word in a long message.
 const MAX_WORD_CHARS: usize = 80;
 
-/// Characters of a message.
+/// The maximum number of characters kept of a message.
 const MAX_MESSAGE_CHARS: usize = 1_000;
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Addresses to listen on: `host:port` with either part in Go's form.
+//! Listen addresses in Go's `host:port` syntax.
 
 use std::fmt;
 
-/// Where an HTTP endpoint listens.
+/// The host and port on which an HTTP endpoint listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ListenAddress {
     /// An address or a host name; empty for every local address.
@@ -11,25 +11,23 @@ pub struct ListenAddress {
     pub port: u16,
 }
 
-/// Why a text is no address. The words are Go's.
+/// An error from parsing a listen address. The messages match Go's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AddressError {
-    /// There is no colon.
+    /// The address has no `:PORT` suffix.
     #[error("address {0}: missing port in address (write HOST:PORT or :PORT)")]
     MissingPort(String),
     /// An IPv6 address without brackets.
     #[error("address {0}: too many colons in address (put an IPv6 address in brackets)")]
     TooManyColons(String),
-    /// The port is none.
+    /// The port is not a number from 0 to 65535.
     #[error("address {0}: invalid port (a number up to 65535)")]
     InvalidPort(String),
 }
 
-// === impl ListenAddress ===
-
 impl ListenAddress {
-    /// Every local address, at a port.
+    /// Returns the address that listens on `port` on every local address.
     pub fn any(port: u16) -> Self {
         Self {
             host: String::new(),
@@ -37,11 +35,11 @@ impl ListenAddress {
         }
     }
 
-    /// Reads `host:port`, `:port` or `[v6]:port`.
+    /// Parses `host:port`, `:port` or `[v6]:port`.
     ///
     /// # Errors
     ///
-    /// When there is no port, or none of 0..=65535.
+    /// Fails if the port is missing or not in 0..=65535, or if an IPv6 address lacks its brackets.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
         let (host, port) = split_host_port(text)?;
         let port = port
@@ -64,7 +62,7 @@ impl fmt::Display for ListenAddress {
     }
 }
 
-/// Splits a port off. An IPv6 address stands in brackets.
+/// Splits an address into host and port. An IPv6 address must be in brackets.
 pub(crate) fn split_host_port(text: &str) -> Result<(&str, &str), AddressError> {
     let missing = || AddressError::MissingPort(text.to_owned());
     if let Some(bracketed) = text.strip_prefix('[') {

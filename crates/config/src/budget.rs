@@ -1,7 +1,7 @@
-//! Limits on what a configuration expands to.
+//! Limits on how far a configuration may expand.
 //!
-//! Imports, variables, address ranges and inherited zones all make much out of little text. Each
-//! of them is counted before it is done.
+//! Imports, variables, address ranges and inherited zones can all turn little text into a lot of
+//! data. Each expansion is counted before it is performed.
 
 use ipnet::IpNet;
 
@@ -27,7 +27,7 @@ const ADDRESS_LISTS: [&str; 8] = [
 ];
 
 impl Diagnostics {
-    /// Counts words and their bytes. Returns whether reading may go on.
+    /// Adds words and their bytes to the budget. Returns whether loading may continue.
     pub(crate) fn count_words(&mut self, words: usize, bytes: usize, at: &SourcePosition) -> bool {
         self.budget.words += words;
         self.budget.bytes += bytes;
@@ -46,7 +46,7 @@ impl Diagnostics {
         false
     }
 
-    /// Counts zones. Returns whether reading may go on.
+    /// Adds zones to the budget. Returns whether loading may continue.
     pub(crate) fn count_zones(&mut self, zones: usize, at: &SourcePosition) -> bool {
         self.budget.zones = self.budget.zones.saturating_add(zones);
         if self.budget.zones > MAX_ZONES {
@@ -60,7 +60,7 @@ impl Diagnostics {
     }
 }
 
-/// Counts the zones of all keys, and those that address ranges in directives stand for.
+/// Counts the zones of all keys, and the reverse zones that address ranges in directives expand to.
 pub(crate) fn count_written_zones(blocks: &[RawBlock], sink: &mut Diagnostics) {
     for block in blocks {
         let binds = block.directives.iter().filter(|it| it.name.text == "bind");

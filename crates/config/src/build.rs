@@ -1,4 +1,4 @@
-//! Server blocks as written to server blocks as meant.
+//! Converts parsed server blocks into typed `ServerBlock` values.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -32,8 +32,8 @@ use crate::words::is_true;
 use crate::zone::ZoneSpec;
 use crate::zone::is_preferred_syntax;
 
-/// Gives a server block its meaning. Mistakes are noted; the result counts
-/// only if there were none.
+/// Builds a typed server block. Errors go to `sink`, and the result is valid only if there were
+/// none.
 pub(crate) fn build(
     raw: &RawBlock,
     default_port: u16,
@@ -66,10 +66,10 @@ pub(crate) fn build(
     Located::new(block, &raw.position)
 }
 
-/// Says what is legal in a key and probably a mistake.
+/// Warns about keys that are valid but probably unintended.
 fn warn_about(token: &Token, key: &ServerBlockKey, sink: &mut Diagnostics) {
     let zone = ZoneSpec::split(&token.text).map_or("", |parts| parts.zone);
-    // `version.bind` has its zone there; the directive has no port.
+    // `version.bind` queries use the zone `bind`. With a port, the word cannot be the directive.
     let is_of_chaos = zone == "bind" && token.text != zone;
     if catalog::is_directive(zone) && !is_of_chaos {
         sink.warn(
@@ -110,7 +110,7 @@ fn warn_about(token: &Token, key: &ServerBlockKey, sink: &mut Diagnostics) {
     }
 }
 
-/// Turns on the logs that the variables of Joyride 1 ask for.
+/// Enables the logs that the environment variables of Joyride 1 request.
 fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
     let is_enabled = |name: &str| env.value(name).is_some_and(|value| is_true(&value));
     if is_enabled("JOYRIDE_LOG_QUERIES") && block.log.is_empty() {
@@ -121,7 +121,7 @@ fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
     }
 }
 
-/// Notes every directive that this server does not have, once each.
+/// Reports an error for each unsupported directive, once per name.
 pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Diagnostics) {
     let mut uses: BTreeMap<&str, Vec<(&RawDirective, &[RawDirective])>> = BTreeMap::new();
     for RawBlock { directives, .. } in blocks {
@@ -141,7 +141,7 @@ pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Diagnostics) {
             continue;
         };
         let mut message = unknown_directive_message(name, before);
-        // A snippet that is imported several times has one place.
+        // A snippet that is imported several times yields the same position each time.
         let mut positions: Vec<&SourcePosition> = others
             .iter()
             .map(|(other, _)| &other.name.position)
@@ -166,8 +166,8 @@ pub(crate) fn refuse_unknown(blocks: &[RawBlock], sink: &mut Diagnostics) {
     }
 }
 
-/// What is to be said of a directive that this server does not have, and that stands behind
-/// others of its block.
+/// Returns the error message for an unsupported directive, with a suggestion if possible. `before`
+/// contains the preceding directives of its block.
 fn unknown_directive_message(name: &str, before: &[RawDirective]) -> String {
     if let Some(instead) = catalog::coredns_alternative(name) {
         let mut message =
@@ -192,5 +192,5 @@ fn unknown_directive_message(name: &str, before: &[RawDirective]) -> String {
     format!("Unknown directive '{name}'{suggestion}")
 }
 
-/// So many further places of an unknown directive are told.
+/// The maximum number of further positions listed for an unknown directive.
 const MAX_LISTED_POSITIONS: usize = 3;

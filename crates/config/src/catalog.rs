@@ -1,23 +1,23 @@
-//! The names of directives.
+//! The names of supported directives, and advice for unsupported ones.
 
 use crate::directive::FORMS;
 use crate::directive::form_of;
 use crate::token::RawDirective;
 
-/// The directives this server understands, sorted.
+/// Returns the names of all supported directives, sorted.
 pub fn directive_names() -> Vec<&'static str> {
     let mut names: Vec<_> = FORMS.iter().map(|form| form.name()).collect();
     names.sort_unstable();
     names
 }
 
-/// Whether the server understands a directive.
+/// Returns whether this server supports the directive `name`.
 pub(crate) fn is_supported(name: &str) -> bool {
     form_of(name).is_some()
 }
 
-/// What to do instead of a directive that CoreDNS has and this server has not;
-/// empty if there is nothing.
+/// Returns the advice for a CoreDNS directive that this server lacks, which may be empty. Returns
+/// `None` for any other name.
 pub(crate) fn coredns_alternative(name: &str) -> Option<&'static str> {
     let (_, instead) = UNSUPPORTED_COREDNS
         .iter()
@@ -25,15 +25,14 @@ pub(crate) fn coredns_alternative(name: &str) -> Option<&'static str> {
     Some(instead)
 }
 
-/// The directive that does what one of a plugin from outside of CoreDNS does, or
-/// one that is misnamed.
+/// Returns the directive to use for a third-party plugin or a commonly mistaken name.
 pub(crate) fn equivalent_directive(name: &str) -> Option<&'static str> {
     let (_, instead) = EQUIVALENTS.iter().find(|(other, _)| *other == name)?;
     Some(instead)
 }
 
-/// The `docker-cluster` that does what `docker` of coredns-dockerdiscovery does, to be copied
-/// below a message; nothing for another directive.
+/// Returns a `docker-cluster` block equivalent to a `docker` directive of coredns-dockerdiscovery,
+/// to append to an error message. Returns an empty string for other directives.
 pub(crate) fn docker_replacement(written: &RawDirective) -> String {
     if written.name.text != "docker" {
         return String::new();
@@ -60,7 +59,7 @@ pub(crate) fn docker_replacement(written: &RawDirective) -> String {
     }
     lines.push(format!("label {label}"));
     lines.push("target container".to_owned());
-    // That plugin asks the next one for the names that it lacks.
+    // That plugin passes unknown names to the next one.
     lines.push("fallthrough".to_owned());
     let lines: String = lines
         .iter()
@@ -69,12 +68,12 @@ pub(crate) fn docker_replacement(written: &RawDirective) -> String {
     format!("\n    docker-cluster {{\n{lines}    }}")
 }
 
-/// Whether the name is that of any directive, ours or CoreDNS's.
+/// Returns whether `name` is a directive of this server or of CoreDNS.
 pub(crate) fn is_directive(name: &str) -> bool {
     is_supported(name) || coredns_alternative(name).is_some()
 }
 
-/// Other names, and the directives of this server that are meant.
+/// Third-party and commonly mistaken directive names, each with its equivalent in this server.
 const EQUIVALENTS: &[(&str, &str)] = &[
     ("docker", "docker-cluster"),
     ("dockerdiscovery", "docker-cluster"),
@@ -88,8 +87,8 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("upstream", "forward"),
 ];
 
-/// Directives of CoreDNS, today's and yesterday's, that this server lacks, and
-/// what to do instead, if there is something. docs/reference/directives/index.md says the same.
+/// The current and former CoreDNS directives that this server lacks, each with advice. Must match
+/// docs/reference/directives/index.md.
 const UNSUPPORTED_COREDNS: &[(&str, &str)] = &[
     (
         "autopath",

@@ -1,4 +1,4 @@
-//! The whole configuration, typed and checked.
+//! The complete configuration, typed and validated.
 
 use std::time::Duration;
 
@@ -10,28 +10,28 @@ use crate::directive::reload::Reload;
 use crate::directive::wan_address::WanAddress;
 use crate::position::Located;
 
-/// A configuration that has no mistakes.
+/// A complete configuration that has passed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatedConfig {
-    /// The server blocks, in the order of the text. Never empty.
+    /// The server blocks, in file order. Never empty.
     pub blocks: Vec<Located<ServerBlock>>,
-    /// Whether and how often the file is read again. From whichever block
-    /// has it; it is for the process.
+    /// The settings for reloading the file automatically. Process-wide, from whichever block has
+    /// the directive.
     pub reload: Option<Located<Reload>>,
-    /// Where the pages and the API are, and who may read them. From the last block that has
-    /// it; it is for the process.
+    /// The address and access rules of the console and the API. Process-wide, from the last block
+    /// that has the directive.
     pub console: Option<Located<ConsoleSettings>>,
-    /// How the public address is found. From the first block that has it; it is for the process.
+    /// The settings of public address discovery. Process-wide, from the first block that has the
+    /// directive.
     pub wan_address: Option<Located<WanAddress>>,
-    /// Where the version is told over HTTP. Default `:8081`; from
-    /// `COREDNS_VERSION_PORT`.
+    /// The address of the `/version` endpoint, from `COREDNS_VERSION_PORT`. Default `:8081`.
     pub version: ListenAddress,
     /// The least severe level that is logged, from `EXTERNAL_DNS_LOG_LEVEL`.
     pub log_level: Option<ReportLevel>,
-    /// How long a graceful stop may take, from `EXTERNAL_DNS_SHUTDOWN_TIMEOUT`.
+    /// The time limit for a graceful shutdown, from `EXTERNAL_DNS_SHUTDOWN_TIMEOUT`.
     pub shutdown_timeout: Option<Duration>,
-    /// SHA-512 in hexadecimal of every word, imports and environment put in,
-    /// without its place: a comment or an empty line changes nothing. The
-    /// secrets of clusters change it; with one, it is another in each process.
+    /// The hexadecimal SHA-512 of all words after expanding imports and variables. Comments and
+    /// blank lines do not affect it. Secrets do, and a configuration with secrets has a different
+    /// digest in each process.
     pub digest: String,
 }

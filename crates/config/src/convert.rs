@@ -1,10 +1,10 @@
-//! A configuration in its other form: a Corefile as TOML, TOML as a Corefile.
+//! Converts a Corefile to TOML, and TOML to a Corefile.
 //!
-//! What is written down are the words of the text, with references to the environment as they
-//! stand: no value of a variable gets into the other file. Snippets and imports are written
-//! out, as TOML has none, and comments are left out.
+//! The words are copied as written, including references to the environment, so no variable's value
+//! ends up in the output. Snippets and imports are expanded, because TOML has none, and comments
+//! are dropped.
 //!
-//! What comes out is read again, and given only if it means the same.
+//! The output is loaded again, and returned only if it has the same meaning.
 
 mod corefile;
 mod group;
@@ -31,20 +31,20 @@ use crate::position::SourcePosition;
 use crate::proxy;
 use crate::token::RawBlock;
 
-/// A configuration in its other form.
+/// The result of converting a configuration between Corefile and TOML.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConvertedConfig {
-    /// The text.
+    /// The configuration in the target format.
     pub text: String,
-    /// How many comments were left out.
+    /// The number of comments that were dropped.
     pub comments: usize,
 }
 
-/// Writes a Corefile as TOML. `file` is its name, as for [`load_corefile`].
+/// Converts a Corefile to TOML. `file` is its name, as for [`load_corefile`].
 ///
 /// # Errors
 ///
-/// Every mistake of the text, or what TOML cannot say.
+/// Returns all errors in the input, or an error for anything that TOML cannot express.
 pub fn corefile_to_toml(
     file: &str,
     text: &str,
@@ -75,7 +75,7 @@ pub fn corefile_to_toml(
             }
             let others = |it: &toml::TomlEntry| it.name() != entry.name();
             if entry.name() == console::FORM.name() {
-                // Of several, the last counts.
+                // If there are several, the last one wins.
                 process.retain(others);
             }
             if process.iter().all(others) {
@@ -89,11 +89,11 @@ pub fn corefile_to_toml(
     verify_round_trip(file, &meant, read, text, comments)
 }
 
-/// Writes a configuration in TOML as a Corefile. `file` is its name, as for [`load_toml`].
+/// Converts a TOML configuration to a Corefile. `file` is its name, as for [`load_toml`].
 ///
 /// # Errors
 ///
-/// Every mistake of the text, or what a Corefile cannot say.
+/// Returns all errors in the input, or an error for anything that a Corefile cannot express.
 pub fn toml_to_corefile(
     file: &str,
     text: &str,
@@ -113,7 +113,7 @@ pub fn toml_to_corefile(
     verify_round_trip(file, &meant, read, text, comments)
 }
 
-/// Gives the text if it means what it should.
+/// Returns the converted text if loading it yielded the original configuration, otherwise an error.
 fn verify_round_trip(
     file: &str,
     meant: &ValidatedConfig,
@@ -131,13 +131,13 @@ fn verify_round_trip(
     Err(ConfigError::parsing(&start, message).into())
 }
 
-/// Whether two configurations do the same.
+/// Returns whether two configurations are equivalent.
 fn is_equal(one: &ValidatedConfig, other: &ValidatedConfig) -> bool {
     let blocks = |config: &ValidatedConfig| -> Vec<ServerBlock> {
         let blocks = config.blocks.iter();
         let comparable = blocks.map(|block| {
             let mut block = comparable(&block.value);
-            // It is for the process, whichever block has it.
+            // These directives are process-wide, so the block that has them does not matter.
             block.reload = None;
             block.console = None;
             block.wan_address = None;
@@ -151,9 +151,10 @@ fn is_equal(one: &ValidatedConfig, other: &ValidatedConfig) -> bool {
         && blocks(one) == blocks(other)
 }
 
-/// The blocks as they are read: without commas in lists, and with today's names.
+/// Normalizes blocks as the loader does: removes commas from lists and replaces obsolete directive
+/// names.
 fn normalize(mut blocks: Vec<RawBlock>) -> Vec<RawBlock> {
-    // The doubts were told when the text was loaded.
+    // The warnings were already reported when the text was loaded.
     let mut sink = Diagnostics::default();
     proxy::translate_to_forward(&mut blocks, &mut sink);
     lint::lint_blocks(&mut blocks, &mut sink);

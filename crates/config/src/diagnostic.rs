@@ -1,7 +1,7 @@
-//! What is wrong with a configuration, and what is doubtful.
+//! Configuration errors and warnings.
 //!
-//! Loading never stops at the first mistake: errors and warnings are collected
-//! in a [`Sink`], and the loader decides at the end.
+//! Loading does not stop at the first error: errors and warnings are collected in [`Diagnostics`],
+//! and the loader decides at the end.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,79 +11,77 @@ use crate::position::SourcePosition;
 use crate::secrets::Secrets;
 use crate::token::Token;
 
-/// One mistake that keeps a configuration from being used.
+/// An error that keeps a configuration from being used.
 ///
-/// `Display` gives CoreDNS's form, with a column:
-/// `plugin/NAME: FILE:LINE:COLUMN - Error during parsing: MESSAGE`.
+/// `Display` uses the format of CoreDNS, with a column added: `plugin/NAME: FILE:LINE:COLUMN -
+/// Error during parsing: MESSAGE`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// The directive whose arguments are wrong; none for the file's structure.
+    /// The directive with the invalid arguments, or `None` for an error in the file's structure.
     plugin: Option<&'static str>,
-    /// Where the mistake is.
     position: SourcePosition,
-    /// Which of the two forms of text it has.
     kind: ConfigErrorKind,
-    /// What is wrong, and the fix where it is known.
+    /// The description of the error, with the fix if it is known.
     message: String,
 }
 
-/// Every mistake of a configuration, in the order of the text. Never empty.
+/// All errors of a configuration, in file order. Never empty.
 ///
-/// `Display` gives one line for each mistake.
+/// `Display` writes one line per error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ConfigErrors {
-    /// The mistakes.
     errors: Vec<ConfigError>,
-    /// The doubts, which may explain a mistake: a variable that is not set.
+    /// The warnings, which may explain an error: an unset variable, for example.
     warnings: Vec<ConfigWarning>,
 }
 
-/// Something legal that is probably not what was meant.
+/// A warning about something in the configuration that is valid but probably unintended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigWarning {
-    /// Where it is.
+    /// The position that the warning refers to.
     pub position: SourcePosition,
-    /// What it is.
+    /// The text of the warning.
     pub message: String,
 }
 
-/// Something written that has no effect. A [`Warning`] at the same position says why.
+/// A directive, or a part of one, that has no effect. A [`ConfigWarning`] at the same position
+/// gives the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IgnoredDirective {
     /// The name of the directive.
     pub directive: &'static str,
-    /// How much of the directive has no effect.
+    /// Whether the whole directive or only a part is ignored.
     pub extent: IgnoredExtent,
-    /// Where it is.
+    /// The position of the ignored text.
     pub position: SourcePosition,
 }
 
-/// How much of a directive has no effect.
+/// The part of a directive that has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IgnoredExtent {
-    /// All of it.
+    /// The whole directive.
     Whole,
     /// An argument, a property or a line.
     Part,
 }
 
-/// Collects what is found while a configuration is read.
+/// Collects the errors and warnings found while a configuration is loaded.
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
-    /// Mistakes, in the order they were found.
+    /// The errors, in the order in which they were found.
     errors: Vec<ConfigError>,
-    /// Doubts, in the order they were found.
+    /// The warnings, in the order in which they were found.
     warnings: Vec<ConfigWarning>,
-    /// How many comments there are.
+    /// The number of comments seen.
     comments: usize,
     has_stopped: bool,
     pub(crate) ignored: Vec<IgnoredDirective>,
     pub(crate) budget: ExpansionBudget,
-    /// What [`finish`](Self::finish) removes from the messages.
+    /// The secrets that [`finish`](Self::finish) redacts from the messages.
     pub(crate) secrets: Secrets,
 }
 
-/// The two forms of CoreDNS's error texts.
+/// The prefix of an error message, which follows the two forms that CoreDNS uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ConfigErrorKind {
     /// `Error during parsing: …`
@@ -100,10 +98,8 @@ pub(crate) struct ExpansionBudget {
     pub(crate) zones: usize,
 }
 
-// === impl ConfigError ===
-
 impl ConfigError {
-    /// A mistake in the structure of the file.
+    /// Creates an error about the structure of the file.
     pub(crate) fn parsing(position: &SourcePosition, message: impl Into<String>) -> Self {
         Self {
             plugin: None,
@@ -113,7 +109,7 @@ impl ConfigError {
         }
     }
 
-    /// A token that cannot stand where it does.
+    /// Creates a syntax error for an unexpected token.
     pub(crate) fn syntax(token: &Token, expecting: &str, why: &str) -> Self {
         Self {
             plugin: None,
@@ -126,7 +122,7 @@ impl ConfigError {
         }
     }
 
-    /// A mistake in a directive.
+    /// Creates an error in the directive `plugin`.
     pub(crate) fn plugin(
         plugin: &'static str,
         position: &SourcePosition,
@@ -138,17 +134,18 @@ impl ConfigError {
         }
     }
 
-    /// Where the mistake is.
+    /// Returns the position of the error.
     pub fn position(&self) -> &SourcePosition {
         &self.position
     }
 
-    /// What is wrong, without the position.
+    /// Returns the error message, without the position.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// The directive whose arguments are wrong, if it is that.
+    /// Returns the directive that contains the error, or `None` for an error in the file's
+    /// structure.
     pub fn directive(&self) -> Option<&'static str> {
         self.plugin
     }
@@ -169,15 +166,13 @@ impl fmt::Display for ConfigError {
 
 impl std::error::Error for ConfigError {}
 
-// === impl Errors ===
-
 impl ConfigErrors {
-    /// The mistakes, in the order of the text.
+    /// Iterates over the errors, in file order.
     pub fn iter(&self) -> impl Iterator<Item = &ConfigError> {
         self.errors.iter()
     }
 
-    /// What is doubtful besides, in the order of the text.
+    /// Returns the warnings found along with the errors, in file order.
     pub fn warnings(&self) -> &[ConfigWarning] {
         &self.warnings
     }
@@ -212,25 +207,21 @@ impl fmt::Display for ConfigErrors {
     }
 }
 
-// === impl Warning ===
-
 impl fmt::Display for ConfigWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} - Warning: {}", self.position, self.message)
     }
 }
 
-// === impl Sink ===
-
 impl Diagnostics {
-    /// Notes a mistake.
+    /// Records an error, unless it is a duplicate or no more errors are accepted.
     pub(crate) fn error(&mut self, error: ConfigError) {
         if self.accepts_errors() && !self.errors.contains(&error) {
             self.errors.push(error);
         }
     }
 
-    /// Notes a doubt.
+    /// Records a warning, unless it is a duplicate or the limit is reached.
     pub(crate) fn warn(&mut self, position: &SourcePosition, message: impl Into<String>) {
         let warning = ConfigWarning {
             position: position.clone(),
@@ -260,7 +251,8 @@ impl Diagnostics {
         }
     }
 
-    /// Notes that a limit is exceeded. Later errors would follow from this one, and are dropped.
+    /// Records that a limit is exceeded. Later errors would only follow from this one, and are
+    /// dropped.
     pub(crate) fn stop(&mut self, error: ConfigError) {
         if !std::mem::replace(&mut self.has_stopped, true) {
             self.errors.push(error);
@@ -277,27 +269,27 @@ impl Diagnostics {
         self.errors.len() < MAX_DIAGNOSTICS && !self.has_stopped
     }
 
-    /// Notes the mistake of a failed step; gives the value of a good one.
+    /// Returns the value of `result`, or records its error and returns `None`.
     pub(crate) fn ok_or_record<T>(&mut self, result: Result<T, ConfigError>) -> Option<T> {
         result.map_err(|error| self.error(error)).ok()
     }
 
-    /// Counts comments.
     pub(crate) fn count_comments(&mut self, count: usize) {
         self.comments += count;
     }
 
-    /// How many comments have been counted.
+    /// Returns the number of comments counted so far.
     pub(crate) fn comments(&self) -> usize {
         self.comments
     }
 
-    /// Whether a mistake has been noted.
+    /// Returns whether any error has been recorded.
     pub(crate) fn has_errors(&self) -> bool {
         !self.errors.is_empty()
     }
 
-    /// Ends the collection: the value and the warnings, or every mistake.
+    /// Returns `value` and the warnings, or all errors if there are any. Diagnostics are sorted by
+    /// position and redacted.
     pub(crate) fn finish<T>(mut self, value: T) -> Result<(T, Vec<ConfigWarning>), ConfigErrors> {
         let mut files = BTreeMap::new();
         for position in self.positions() {
@@ -324,13 +316,13 @@ impl Diagnostics {
         }
     }
 
-    /// Every position, in the order found.
+    /// Iterates over the positions of all errors and then all warnings.
     fn positions(&self) -> impl Iterator<Item = &SourcePosition> {
         let errors = self.errors.iter().map(|error| &error.position);
         errors.chain(self.warnings.iter().map(|warning| &warning.position))
     }
 }
 
-/// So many mistakes, or doubts, are reported; a file that is no configuration
-/// at all would otherwise fill the screen.
+/// The maximum number of errors, and of warnings, that are reported. A file that is not a
+/// configuration at all would otherwise fill the screen.
 const MAX_DIAGNOSTICS: usize = 100;

@@ -1,4 +1,4 @@
-//! The digest of a configuration, by which a change is noticed.
+//! The digest of a configuration, used to detect changes.
 
 use std::fmt::Write as _;
 use std::hash::BuildHasher as _;
@@ -15,9 +15,9 @@ use crate::position::Located;
 use crate::token::RawBlock;
 use crate::token::Token;
 
-/// SHA-512, in hexadecimal, of the words of the blocks. Where a word stands,
-/// and comments, do not matter; where a line or a block ends does. Secrets of
-/// clusters and of `tsig`, some of which come from elsewhere, count.
+/// Returns the hexadecimal SHA-512 of the blocks' words. Positions and comments do not affect it,
+/// but the boundaries of lines and blocks do. Secrets are included, even those that come from
+/// outside the text.
 pub(crate) fn digest(raw: &[RawBlock], blocks: &[Located<ServerBlock>]) -> String {
     let mut hash = ConfigHasher(Sha512::new());
     for block in raw {
@@ -41,10 +41,8 @@ pub(crate) fn digest(raw: &[RawBlock], blocks: &[Located<ServerBlock>]) -> Strin
     hash.finish()
 }
 
-/// A digest in the making.
+/// An incremental SHA-512 hasher for the words of a configuration.
 struct ConfigHasher(Sha512);
-
-// === impl Hash ===
 
 impl ConfigHasher {
     /// Marks the beginning of a structure.
@@ -52,7 +50,8 @@ impl ConfigHasher {
         self.0.update([kind]);
     }
 
-    /// Adds words, each with its length so that no two sequences are alike.
+    /// Adds words, each prefixed with its length so that different sequences never produce the same
+    /// input.
     fn words<'t>(&mut self, tokens: impl IntoIterator<Item = &'t Token>) {
         for token in tokens {
             self.0.update([b'W']);
@@ -61,11 +60,10 @@ impl ConfigHasher {
         }
     }
 
-    /// Adds what tells whether secrets changed, and nothing that tells them.
+    /// Adds keyed hashes of the secrets, which show that they changed without revealing them.
     ///
-    /// The digest is logged and is the label of a metric, so that anybody
-    /// could try passphrases against it. The key of the process is shown
-    /// nowhere.
+    /// The digest is logged and exported as a metric label, so an attacker could otherwise test
+    /// passphrases against it. The per-process key is never exposed.
     fn secrets(&mut self, blocks: &[Located<ServerBlock>]) {
         let secrets: Vec<&[ClusterSecret]> = blocks
             .iter()
@@ -94,7 +92,7 @@ impl ConfigHasher {
         }
     }
 
-    /// The digest in hexadecimal.
+    /// Returns the digest in hexadecimal.
     fn finish(self) -> String {
         let mut hexadecimal = String::with_capacity(128);
         for octet in self.0.finalize() {
@@ -105,5 +103,5 @@ impl ConfigHasher {
     }
 }
 
-/// Keys the hash of secrets. Drawn at random by each process.
+/// The key for hashing secrets, chosen at random by each process.
 static PROCESS_KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);

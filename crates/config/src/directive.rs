@@ -1,10 +1,10 @@
-//! The directives: one module each, with the typed value and how it is read, and
-//! the one list that has them all.
+//! The directives, with one module for the typed value and parser of each, and the single list that
+//! registers them all.
 //!
-//! A module's `setup` takes every occurrence of its directive in a server
-//! block. It notes mistakes in the scope's sink and goes on; the value it
-//! gives is used only when there were none. Its `FORM` says how the directive is
-//! written, and its `note`, where queries meet it, what it does.
+//! A module's `setup` receives every occurrence of its directive in a server block. It records
+//! errors in the scope's diagnostics and continues; its result is used only if there were none. Its
+//! `FORM` describes the syntax. If the directive affects queries, its `note` describes what it
+//! does.
 
 pub(crate) mod acl;
 pub(crate) mod any;
@@ -117,43 +117,41 @@ use view::View;
 use wan_address::WanAddress;
 use zone::SynthesizedZone;
 
-/// What a directive does for queries.
+/// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DirectiveRole {
-    /// Nothing: it is about the listener or the process.
+    /// The directive configures the listener or the process, and never sees queries.
     Setting,
-    /// It sees queries on their way in, or responses on their way out.
+    /// The directive sees incoming queries or outgoing responses.
     Around,
-    /// It answers what it can before any local name is looked up.
+    /// The directive may answer before any local name is looked up.
     First,
-    /// It answers from a table, a cache or upstreams: [`crate::stage`] knows each.
+    /// The directive answers from a table, a cache or upstreams. [`crate::reachability`] describes
+    /// each of these.
     Fixed,
-    /// It answers what nobody else has.
+    /// The directive answers the queries that nothing else has answered.
     Last,
 }
 
 /// An occurrence of a directive in a server block.
 pub(crate) struct DirectiveOccurrence<'b> {
-    /// The name of the directive.
     pub(crate) name: &'static str,
-    /// What it does for queries.
     pub(crate) role: DirectiveRole,
-    /// Where it is written.
     pub(crate) position: &'b SourcePosition,
-    /// What it does here; empty where that depends on other directives.
+    /// A description of the directive's effect, or empty if that depends on other directives.
     pub(crate) note: String,
 }
 
-/// Makes of one list of directives the fields of a server block, their forms, the call
-/// of each `setup`, and what the block is said to do.
+/// Generates, from one list of directives, the fields of a server block, the list of forms, the
+/// call of each `setup`, and the block's description.
 macro_rules! directives {
     ($($(#[$doc:meta])* $module:ident: $value:ty => $role:ident,)+) => {
-        /// A server block: zones and what is done with queries for them.
+        /// A server block: a set of zones and the directives that handle their queries.
         ///
-        /// All its zones share one set of directives.
+        /// All its zones share the same directives.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct ServerBlock {
-            /// The keys, in the order of the text. Never empty.
+            /// The keys, in file order. Never empty.
             pub keys: Vec<Located<ServerBlockKey>>,
             $($(#[$doc])* pub $module: $value,)+
             /// The zones that the block mentions but whose queries go to another block on all of
@@ -161,11 +159,11 @@ macro_rules! directives {
             pub(crate) shadowed: BTreeMap<Name, Located<()>>,
         }
 
-        /// How each directive is written.
+        /// The syntax description of every directive.
         pub(crate) const FORMS: &[&DirectiveForm] = &[$(&$module::FORM),+];
 
         impl ServerBlock {
-            /// Has each directive read its occurrences.
+            /// Builds a block by running the `setup` of every directive.
             pub(crate) fn read(keys: Vec<Located<ServerBlockKey>>, setup: &mut BlockSetup<'_>) -> Self {
                 Self {
                     keys,
@@ -174,7 +172,7 @@ macro_rules! directives {
                 }
             }
 
-            /// The directives that are written in the block, in the order of the list.
+            /// Returns the directives written in the block, in the order of the directive list.
             pub(crate) fn occurrences(&self) -> Vec<DirectiveOccurrence<'_>> {
                 let mut found = Vec::new();
                 $(found.extend(self.$module.iter().map(|written| DirectiveOccurrence {
@@ -193,65 +191,65 @@ macro_rules! directives {
 }
 
 directives! {
-    // What every query passes, in this order.
-    /// Which queries the block is for.
+    // The directives that every query passes through, in this order.
+    /// The condition that selects the queries for this block.
     view: Option<Located<View>> => Around,
-    /// How long a client waits at most.
+    /// The maximum time that a client waits for a response.
     cancel: Option<Located<Duration>> => Around,
-    /// Signed messages.
+    /// The TSIG keys and the messages that must be signed.
     tsig: Option<Located<Tsig>> => Around,
-    /// Most octets of a response over UDP.
+    /// The maximum size of a UDP response, in octets.
     bufsize: Option<Located<u16>> => Around,
-    /// Flags that are changed.
+    /// The header flags to set or clear.
     header: Option<Located<HeaderChanges>> => Around,
-    /// Questions and answers that are changed; the rules count in this order.
+    /// The rules that rewrite queries and answers, applied in this order.
     rewrite: Vec<Located<Rewrite>> => Around,
-    /// Who may ask what; the first rule that says something decides.
+    /// The access control rules. The first one that matches decides.
     acl: Vec<Located<Acl>> => Around,
-    /// Who gets which zones.
+    /// The zones that may be transferred, and the clients that may transfer them.
     transfer: Vec<Located<Transfer>> => Around,
-    /// Which zones are signed, and with which keys.
+    /// The zones to sign and their keys.
     dnssec: Option<Located<Dnssec>> => Around,
     /// The order of addresses in an answer.
     loadbalance: Option<Located<LoadBalance>> => Around,
     /// `minimal`: answers without their authority and additional sections.
     minimal: Option<Located<()>> => Around,
-    /// IPv6 addresses made of IPv4 ones.
+    /// The synthesis of IPv6 addresses from IPv4 addresses.
     dns64: Option<Located<Dns64>> => Around,
-    /// The name that clients are told who ask for that of the server; `None` for that of
-    /// the host.
+    /// The server identifier returned to clients that request it. An inner `None` means the host
+    /// name.
     nsid: Option<Located<Option<String>>> => Around,
-    /// Rules for logging queries; the first with the name decides.
+    /// The rules for logging queries. The first one that matches the name applies.
     log: Vec<Located<LogRule>> => Around,
-    /// Collectors of queries and responses.
+    /// The dnstap destinations for queries and responses.
     dnstap: Vec<Located<Dnstap>> => Around,
     /// Logging of failed queries.
     errors: Option<Located<ErrorLog>> => Around,
     /// The metrics endpoint.
     prometheus: Option<Located<Prometheus>> => Around,
 
-    // What answers, in this order.
-    /// Names of this very host.
+    // The directives that answer queries, in this order.
+    /// The answers for `localhost` and related names.
     local: Option<Located<LocalhostSettings>> => First,
-    /// `any`: one small record for questions of type ANY.
+    /// `any`: answers queries of type ANY with one small record.
     any: Option<Located<()>> => First,
-    /// What the server says of itself.
+    /// The version and authors returned for CHAOS queries.
     chaos: Option<Located<ChaosSettings>> => First,
-    /// Answers that are computed from the question; tried in this order.
+    /// The templates that generate answers from the query, tried in this order.
     template: Vec<Located<Template>> => First,
     /// Names from hosts files.
     hosts: Option<Located<Hosts>> => Fixed,
-    /// Names with the addresses that pass health checks.
+    /// Names that resolve to the addresses that pass their health checks.
     pool: Vec<Located<Arc<PoolDefinition>>> => Fixed,
-    /// Names from Kubernetes; asked in this order.
+    /// Names from Kubernetes, searched in this order.
     k8s_gateway: Vec<Located<K8sGateway>> => Fixed,
-    /// Zone files; of several for a zone the first counts.
+    /// Zone files. If several provide the same zone, the first one wins.
     file: Vec<Located<ZoneFile>> => Fixed,
     /// Directories of zone files.
     auto: Vec<Located<ZoneDirectory>> => Fixed,
-    /// Zones made of the names known here.
+    /// Zones synthesized from the local names.
     zone: Vec<Located<SynthesizedZone>> => Fixed,
-    /// Zones that are copied from other servers.
+    /// Zones transferred from other servers.
     secondary: Vec<Located<SecondaryZones>> => Fixed,
     /// Names from containers.
     docker_cluster: Option<Located<DockerCluster>> => Fixed,
@@ -259,17 +257,17 @@ directives! {
     traefik_externals: Option<Located<TraefikExternals>> => Fixed,
     /// The cache of forwarded answers.
     cache: Option<Located<CacheSettings>> => Fixed,
-    /// Forwarding; tried in this order.
+    /// The forwarding rules, tried in this order.
     forward: Vec<Located<ForwardStanza>> => Fixed,
-    /// Bad answers, for tests.
+    /// Deliberately faulty responses, for testing clients.
     erratic: Option<Located<ErraticSettings>> => Last,
     /// `whoami`: answers with the client's address.
     whoami: Option<Located<()>> => Last,
 
-    // What is about the listener or the process.
+    // The directives that configure the listener or the process.
     /// Addresses to listen on; empty for every local address.
     bind: Vec<Located<Bind>> => Setting,
-    /// The pages and the API.
+    /// The web console and the API.
     console: Option<Located<ConsoleSettings>> => Setting,
     /// `debug`: log messages of the debug level.
     debug: Option<Located<()>> => Setting,
@@ -277,65 +275,64 @@ directives! {
     health: Option<Located<HealthSettings>> => Setting,
     /// `loop`: accepted; forwarding loops are detected anyway.
     loop_detection: Option<Located<()>> => Setting,
-    /// `metadata`: accepted; what there is to know is known anyway.
+    /// `metadata`: accepted; the metadata is always available anyway.
     metadata: Option<Located<()>> => Setting,
-    /// Names for other DNS servers.
+    /// The publishers that write names to external DNS servers.
     publish: Vec<Located<Publish>> => Setting,
     /// The UDP sockets of each address.
     multisocket: Option<Located<Multisocket>> => Setting,
     /// The readiness endpoint.
     ready: Option<Located<Ready>> => Setting,
-    /// Where relative paths begin.
+    /// The base directory of relative paths.
     root: Option<Located<PathBuf>> => Setting,
-    /// Reading the configuration again.
+    /// Automatic reloading of the configuration.
     reload: Option<Located<Reload>> => Setting,
-    /// How long TCP connections may take.
+    /// The timeouts of TCP connections.
     timeouts: Option<Located<Timeouts>> => Setting,
-    /// Bounds on DNS over HTTPS.
+    /// Limits for DNS over HTTPS.
     https: Option<Located<HttpsLimits>> => Setting,
-    /// Bounds on DNS over QUIC.
+    /// Limits for DNS over QUIC.
     quic: Option<Located<Quic>> => Setting,
-    /// Proxies that tell who their clients are.
+    /// The proxies whose PROXY protocol headers are trusted.
     proxyproto: Option<Located<ProxyProto>> => Setting,
     /// Response rate limits; the one with the closest zone applies.
     rrl: Vec<Located<Rrl>> => Setting,
     /// The certificates of encrypted listeners.
     tls: Option<Located<Tls>> => Setting,
-    /// How the public address is found.
+    /// The settings of public address discovery.
     wan_address: Option<Located<WanAddress>> => Setting,
 }
 
-/// How the directive of this name is written.
+/// Returns the syntax description of the directive `name`, or `None` if it is not supported.
 pub(crate) fn form_of(name: &str) -> Option<&'static DirectiveForm> {
     FORMS.iter().find(|form| form.name() == name).copied()
 }
 
-// === impl ServerBlock ===
-
 impl ServerBlock {
-    /// The zones of all keys.
+    /// Iterates over the zones of all keys.
     pub fn zones(&self) -> impl Iterator<Item = &Name> {
         self.keys.iter().flat_map(|key| &key.value.zones)
     }
 
-    /// The `k8s_gateway` directives that answer queries.
+    /// Iterates over the `k8s_gateway` directives that answer queries.
     pub fn answering_gateways(&self) -> impl Iterator<Item = &Located<K8sGateway>> {
         self.k8s_gateway.iter().filter(|it| !it.publish_only)
     }
 
-    /// The zones that these make: all but the root.
+    /// Iterates over the zones that the answering `k8s_gateway` directives create, which excludes
+    /// the root.
     pub(crate) fn gateway_zones(&self) -> impl Iterator<Item = &Name> {
         self.answering_gateways()
             .flat_map(|it| &it.zones)
             .filter(|zone| !zone.is_root())
     }
 
-    /// Whether a `k8s_gateway` directive speaks to publishers alone.
+    /// Returns whether any `k8s_gateway` directive provides names only to publishers.
     pub fn has_publish_only(&self) -> bool {
         self.k8s_gateway.iter().any(|it| it.publish_only)
     }
 
-    /// The name of its view; empty if it has none.
+    /// Returns the name of the block's view, or an empty string if it has none.
     pub fn view_name(&self) -> &str {
         self.view.as_ref().map_or("", |view| &view.name)
     }

@@ -1,46 +1,38 @@
-//! Durations as Go writes them: `5s`, `1.5h`, `2h45m`, `100ms`.
+//! Parser for durations in Go syntax: `5s`, `1.5h`, `2h45m`, `100ms`.
 
 use std::time::Duration;
 
-/// A duration that may be negative, as Go's are.
+/// A duration that may be negative, as in Go.
 ///
-/// Nothing in a configuration is allowed to be negative; the sign is kept so
-/// that the message can say so.
+/// No setting accepts a negative duration. The sign is kept so that the error message can point it
+/// out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SignedDuration {
-    /// Below zero.
     negative: bool,
-    /// The distance from zero, at most 2^63-1 ns.
+    /// The absolute value, at most 2^63-1 ns.
     magnitude: Duration,
 }
 
-/// Why a text is no duration. The words are Go's.
+/// An error from parsing a duration. The messages follow Go's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DurationError {
-    /// Not of the form number, unit, number, unit ….
+    /// The text is not a sequence of numbers with units, or it overflows.
     #[error("time: invalid duration {0:?} (as in \"30s\" or \"1h30m\")")]
     Invalid(String),
     /// A number without a unit.
     #[error("time: missing unit in duration {0:?} (as in \"{0}s\")")]
     MissingUnit(String),
-    /// A unit that is none of ns, us, µs, ms, s, m, h.
+    /// A unit other than ns, us, µs, ms, s, m or h.
     #[error("time: unknown unit {unit:?} in duration {text:?} (units: h, m, s, ms, us, ns)")]
-    UnknownUnit {
-        /// The unit.
-        unit: String,
-        /// The whole text.
-        text: String,
-    },
+    UnknownUnit { unit: String, text: String },
 }
 
-// === impl SignedDuration ===
-
 impl SignedDuration {
-    /// Reads a Go duration.
+    /// Parses a Go duration.
     ///
     /// # Errors
     ///
-    /// When the text is no duration, or one of more than 2^63-1 nanoseconds.
+    /// Fails if the text is not a valid duration or exceeds 2^63-1 nanoseconds.
     pub(crate) fn parse(text: &str) -> Result<Self, DurationError> {
         let invalid = || DurationError::Invalid(text.to_owned());
         let (negative, mut rest) = match text.strip_prefix('-') {
@@ -71,13 +63,13 @@ impl SignedDuration {
         })
     }
 
-    /// The duration, unless it is below zero.
+    /// Returns the duration, or `None` if it is negative.
     pub(crate) fn non_negative(self) -> Option<Duration> {
         (!self.negative).then_some(self.magnitude)
     }
 }
 
-/// Reads one number and its unit; gives nanoseconds and what follows.
+/// Parses one number with its unit. Returns its value in nanoseconds and the remaining text.
 fn read_part<'t>(rest: &'t str, text: &str) -> Result<(u64, &'t str), DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let (whole, after) = split_leading_digits(rest);
@@ -111,7 +103,6 @@ fn read_part<'t>(rest: &'t str, text: &str) -> Result<(u64, &'t str), DurationEr
     Ok((nanoseconds, after))
 }
 
-/// Splits the leading digits off.
 fn split_leading_digits(text: &str) -> (&str, &str) {
     let end = text
         .find(|c: char| !c.is_ascii_digit())
@@ -119,7 +110,7 @@ fn split_leading_digits(text: &str) -> (&str, &str) {
     text.split_at_checked(end).unwrap_or((text, ""))
 }
 
-/// The nanoseconds of a decimal fraction of a unit, rounded down.
+/// Converts the fractional digits of a unit of `scale` nanoseconds to nanoseconds, rounding down.
 fn scaled_fraction(digits: &str, scale: u64) -> u64 {
     let mut numerator: u128 = 0;
     let mut denominator: u128 = 1;
@@ -131,11 +122,10 @@ fn scaled_fraction(digits: &str, scale: u64) -> u64 {
     u64::try_from(u128::from(scale) * numerator / denominator).unwrap_or(scale)
 }
 
-/// The nanoseconds of a unit.
 fn unit_nanoseconds(unit: &str) -> Option<u64> {
     Some(match unit {
         "ns" => 1,
-        // Both code points of the micro sign, as Go has it.
+        // Go accepts both code points for the micro sign.
         "us" | "\u{b5}s" | "\u{3bc}s" => 1_000,
         "ms" => 1_000_000,
         "s" => 1_000_000_000,
@@ -145,10 +135,10 @@ fn unit_nanoseconds(unit: &str) -> Option<u64> {
     })
 }
 
-/// Digits of a fraction that can matter: an hour has 3.6e12 nanoseconds.
+/// The number of fractional digits that can affect the result: an hour is 3.6e12 nanoseconds.
 const FRACTION_DIGITS: usize = 18;
 
-/// The longest duration, Go's: 2^63-1 ns.
+/// The longest duration that Go supports: 2^63-1 ns.
 const MAX_NANOSECONDS: u64 = i64::MAX.unsigned_abs();
 
 #[cfg(test)]

@@ -1,25 +1,25 @@
-//! References to the environment: `{%NAME%}`, `{$NAME}`, `{$NAME:default}`.
+//! Expansion of environment variable references: `{%NAME%}`, `{$NAME}`, `{$NAME:default}`.
 //!
-//! `{%NAME%}` is replaced before `{$NAME}`, and until none is left. A variable
-//! that is not set is the empty word, with a warning; `{$NAME:default}` takes
-//! the default when the variable is not set or empty. A word without quotes
-//! whose value holds white space becomes several words.
+//! `{%NAME%}` is expanded before `{$NAME}`, each repeatedly until none is left. An unset variable
+//! expands to an empty token and causes a warning. `{$NAME:default}` uses the default if the
+//! variable is unset or empty. An unquoted token whose value contains whitespace is split into
+//! several tokens.
 
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::Diagnostics;
 use crate::environment::Env;
 use crate::token::Token;
 
-/// What becomes of references while a text is read.
+/// Whether environment variable references are expanded while a configuration is parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EnvExpansion {
-    /// They are replaced.
+    /// References are replaced by their values.
     Replaced,
-    /// They stay as they are written.
+    /// References are left as written.
     Kept,
 }
 
-/// Replaces the references in every word.
+/// Expands the environment variable references in every token.
 pub(crate) fn expand_all(tokens: Vec<Token>, env: Env<'_>, sink: &mut Diagnostics) -> Vec<Token> {
     let mut expanded = Vec::with_capacity(tokens.len());
     for token in tokens {
@@ -31,7 +31,7 @@ pub(crate) fn expand_all(tokens: Vec<Token>, env: Env<'_>, sink: &mut Diagnostic
     expanded
 }
 
-/// Replaces the references in a word, which may become several.
+/// Expands the references in one token and appends the resulting tokens to `into`.
 fn expand(token: Token, env: Env<'_>, sink: &mut Diagnostics, into: &mut Vec<Token>) {
     if !token.text.contains("{$") && !token.text.contains("{%") {
         into.push(token);
@@ -50,7 +50,7 @@ fn expand(token: Token, env: Env<'_>, sink: &mut Diagnostics, into: &mut Vec<Tok
     };
     let bytes = text.len().saturating_sub(token.text.len());
     sink.count_words(words, bytes, &token.position);
-    // A reference that was never closed is still there, word for word.
+    // A reference that is never closed stays in the text unchanged.
     let literal = token.literal || text != token.text;
     if token.literal || !text.contains(char::is_whitespace) {
         into.push(Token {
@@ -78,7 +78,7 @@ fn expand(token: Token, env: Env<'_>, sink: &mut Diagnostics, into: &mut Vec<Tok
     }
 }
 
-/// The text of a word with every reference replaced.
+/// Returns the text of a token with every reference expanded.
 fn replace_all(token: &Token, env: Env<'_>, sink: &mut Diagnostics) -> Result<String, ConfigError> {
     let percent = replace(token.text.clone(), ("{%", "%}"), token, |name| {
         look_up(name, token, env, sink)
@@ -95,7 +95,7 @@ fn replace_all(token: &Token, env: Env<'_>, sink: &mut Diagnostics) -> Result<St
     })
 }
 
-/// Replaces references of one form, first to last, until none is left.
+/// Expands the references delimited by `open` and `close`, left to right, until none is left.
 fn replace(
     mut text: String,
     (open, close): (&str, &str),
@@ -133,7 +133,7 @@ fn replace(
     ))
 }
 
-/// The value of a variable; the empty text and a warning if it is not set.
+/// Returns the value of a variable. If it is unset, warns and returns an empty string.
 fn look_up(name: &str, token: &Token, env: Env<'_>, sink: &mut Diagnostics) -> String {
     let value = env.value(name);
     let value = value.inspect(|value| sink.secrets.add_variable(name, value));
@@ -149,10 +149,10 @@ fn look_up(name: &str, token: &Token, env: Env<'_>, sink: &mut Diagnostics) -> S
     })
 }
 
-/// So many references are replaced in one word.
+/// The limit on substitutions in one token, which stops reference loops.
 const MAX_ROUNDS: usize = 100;
 
-/// So long, in octets, may a word become.
+/// The maximum length of an expanded token in bytes.
 const MAX_LENGTH: usize = 64 * 1024;
 
 #[cfg(test)]
@@ -162,7 +162,6 @@ mod tests {
     use super::*;
     use crate::lexer::lex;
 
-    /// The environment of these tests.
     fn env(name: &str) -> Option<String> {
         let value = match name {
             "ADDRESS" => "servername.com",
@@ -181,7 +180,7 @@ mod tests {
         Some(value.to_owned())
     }
 
-    /// The words of a text after expansion, and how many doubts there are.
+    /// Returns the expanded tokens of `text` and the number of warnings.
     fn expanded(text: &str) -> (Vec<String>, usize) {
         let mut sink = Diagnostics::default();
         let tokens = lex(&Arc::from("Corefile"), text, &mut sink);

@@ -1,15 +1,16 @@
 //! The source of environment variables, which tests replace.
 
-/// Variables of the environment.
+/// A source of environment variables.
 pub trait Environment {
-    /// The value of one; `None` if it is not set.
+    /// Returns the value of a variable, or `None` if it is not set.
     fn value(&self, name: &str) -> Option<String>;
 
-    /// The names of all, for those that have a part of the user's choice.
+    /// Returns the names of all variables, for finding those whose names contain a user-chosen
+    /// part.
     fn names(&self) -> Vec<String>;
 }
 
-/// Variables that are only known by their names.
+/// A lookup function serves as an environment whose variables cannot be listed.
 impl<F: Fn(&str) -> Option<String>> Environment for F {
     fn value(&self, name: &str) -> Option<String> {
         self(name)
@@ -20,5 +21,5 @@ impl<F: Fn(&str) -> Option<String>> Environment for F {
     }
 }
 
-/// The environment that references mean.
+/// The environment in which a configuration's variable references are resolved.
 pub type Env<'a> = &'a dyn Environment;

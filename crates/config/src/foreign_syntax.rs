@@ -1,14 +1,14 @@
-//! Upstreams in the notation of other programs, as they are written here.
+//! Translates upstream addresses from the syntax of other programs to ours.
 //!
-//! dnsmasq, unbound and systemd-resolved have `#` or `@` before a port, and `#`
-//! or `:` before the name that a server must prove.
+//! dnsmasq, unbound and systemd-resolved use `#` or `@` before a port, and `#` or `:` before the
+//! TLS server name.
 
 use std::net::IpAddr;
 
 use portolan_proto::Name;
 
-/// What to write for an upstream in the notation of another program, if it is
-/// one: `8.8.8.8:53` for `8.8.8.8#53`.
+/// Translates an upstream from another program's syntax, such as `8.8.8.8#53` to `8.8.8.8:53`.
+/// Returns `None` if the text is not in such a syntax.
 pub(crate) fn translate_upstream(text: &str) -> Option<String> {
     let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
     let (host, parts) = split_host(rest)?;
@@ -40,8 +40,8 @@ pub(crate) fn translate_upstream(text: &str) -> Option<String> {
     })
 }
 
-/// The host name a text says. One whose last label is a number is a mistyped
-/// address.
+/// Parses a host name. Returns `None` if it is invalid or its last label is numeric, which
+/// indicates a mistyped address.
 pub(crate) fn hostname(text: &str) -> Option<Name> {
     let name = Name::from_ascii_or_idn(text)
         .ok()
@@ -54,13 +54,13 @@ pub(crate) fn hostname(text: &str) -> Option<Name> {
     (is_host && !last_is_number).then_some(name)
 }
 
-/// An address or a host name, without brackets, and what follows it.
+/// Splits text into an address or host name, without brackets, and the remainder.
 fn split_host(text: &str) -> Option<(&str, &str)> {
     if let Some(rest) = text.strip_prefix('[') {
         let (host, parts) = rest.split_once(']')?;
         return host.parse::<IpAddr>().is_ok().then_some((host, parts));
     }
-    // The colons of an IPv6 address keep nothing apart.
+    // The colons in an IPv6 address are not separators.
     let ends = [text.find(['@', '#']), text.find(SEPARATORS)];
     ends.into_iter()
         .flatten()
@@ -68,7 +68,7 @@ fn split_host(text: &str) -> Option<(&str, &str)> {
         .find(|(host, _)| host.parse::<IpAddr>().is_ok() || hostname(host).is_some())
 }
 
-/// What stands before a port or a name.
+/// The characters that can precede a port or a TLS server name.
 const SEPARATORS: [char; 4] = ['@', '#', ':', '%'];
 
 #[cfg(test)]

@@ -1,121 +1,119 @@
-//! How a directive is written, declared once: for messages, which may be all that
-//! who runs the server has at hand, and for TOML, which is read by it.
+//! Declarative syntax of each directive. It drives both the usage hints in error messages, which
+//! may be the only documentation at hand, and the translation from TOML.
 
-/// How a directive is written.
+/// The syntax of a directive, in a Corefile and in TOML.
 #[derive(Debug)]
 pub(crate) struct DirectiveForm {
-    /// Its line in a Corefile, as its page has it: the name, then the arguments.
+    /// The Corefile syntax line from the directive's reference page: the name, then the arguments.
     pub(crate) syntax: &'static str,
-    /// What it is in TOML.
+    /// The directive's representation in TOML.
     pub(crate) shape: TomlShape,
-    /// Its arguments in TOML.
+    /// The TOML keys of the directive's arguments.
     pub(crate) arguments: &'static [ArgumentForm],
-    /// Its argument that `false` stands for in TOML, if leaving it out means something else.
+    /// The argument that `false` translates to in TOML, for directives where that differs from
+    /// omitting them.
     pub(crate) negated: Option<&'static str>,
-    /// Its properties, in the order of its page. In TOML they are written down in
-    /// this order.
+    /// The properties in the order of the reference page. TOML keys are translated in this order.
     pub(crate) properties: &'static [PropertyForm],
 }
 
-/// What a directive is in TOML.
+/// The representation of a directive in a TOML configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TomlShape {
-    /// A table of a server, or `true` for an empty one.
+    /// A table within a server, or `true` for an empty one.
     Table,
-    /// An array of tables of a server: the directive may be repeated.
+    /// An array of tables within a server, for a directive that may be repeated.
     Tables,
-    /// A list of a server, each string a directive with its arguments.
+    /// A list within a server, in which each string holds the arguments of one directive.
     Lines,
-    /// A list of a server, the arguments. The keys of the properties begin with
-    /// the name of the directive.
+    /// A list of arguments within a server. The keys of the properties are prefixed with the
+    /// directive's name.
     Arguments,
-    /// A table of the file, as it is for the process.
+    /// A top-level table, for a directive that applies to the whole process.
     Process,
 }
 
-/// A property of a directive.
+/// The syntax of one property inside a directive's braces.
 #[derive(Debug)]
 pub(crate) struct PropertyForm {
-    /// Its line in a Corefile, as the page of the directive has it.
+    /// The Corefile syntax line from the directive's reference page.
     pub(crate) syntax: &'static str,
-    /// Its key in TOML, if that is not its name with hyphens. A dot leads into a
-    /// table.
+    /// The TOML key, if it is not the hyphenated property name. A dot selects a nested table.
     pub(crate) key: Option<&'static str>,
-    /// Its value in TOML.
+    /// The type of the property's TOML value.
     pub(crate) value: TomlValueKind,
 }
 
-/// The value of a property in TOML.
+/// The type of a property's value in TOML.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum TomlValueKind {
-    /// The property has no key: it is written as one of the [`Lines`](Self::Lines).
+    /// The property has no key of its own and is written as one of the [`Lines`](Self::Lines).
     None,
-    /// `true` for the property, which has no words.
+    /// `true` enables a property that has no arguments.
     Flag,
-    /// `true` or `false` for the two words it may have.
+    /// A boolean that selects one of the property's two keywords.
     Switch,
-    /// One word.
+    /// A single argument.
     Word,
-    /// Words.
+    /// A list of arguments.
     Words,
-    /// `true` for the property alone, or zones.
+    /// A list of zones, or `true` for the property without arguments.
     Zones,
-    /// A key for each first word that it may have; the value is the further words.
+    /// One key for each possible first argument, with the remaining arguments as its value.
     Choice,
-    /// A table of its words.
+    /// A table with a key for each argument.
     Table(&'static [ArgumentForm]),
-    /// An array of such tables: the property may be repeated.
+    /// An array of tables with a key for each argument, for a property that may be repeated.
     Tables(&'static [ArgumentForm]),
-    /// Strings that are each a line of the block.
+    /// A list of strings, each of which is one line of the directive's block.
     Lines,
 }
 
-/// A part of a line whose parts have keys of their own in TOML.
+/// The syntax of an argument of a directive or property that has its own key in TOML.
 #[derive(Debug)]
 pub(crate) struct ArgumentForm {
-    /// Its key.
+    /// The TOML key.
     pub(crate) key: &'static str,
-    /// How it is written down.
+    /// The way the value is translated to Corefile tokens.
     pub(crate) word: ArgumentKind,
-    /// What is written where it is missing.
+    /// The fallback if the key is absent.
     pub(crate) missing: ArgumentFallback,
 }
 
-/// How a part is written down.
+/// The way an argument's TOML value is translated to Corefile tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ArgumentKind {
-    /// As a word.
+    /// A single token.
     One,
-    /// As words.
+    /// A list of tokens.
     Several,
-    /// As a word behind its key.
+    /// The key, followed by the value.
     Named,
-    /// As its key, if it is `true`.
+    /// The key alone, if the value is `true`.
     Flag,
 }
 
-/// What is written where a part is missing.
+/// The token to insert for an argument whose TOML key is absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ArgumentFallback {
-    /// Nothing.
+    /// Insert nothing.
     Nothing,
-    /// This word.
+    /// Always insert this token.
     Always(&'static str),
-    /// This word, if a later part is given.
+    /// Insert this token if a later argument is present.
     Default(&'static str),
-    /// The argument of the directive with this key, or else this word, if a later
-    /// part is given.
+    /// If a later argument is present, insert the directive's argument with this key (first field),
+    /// or else the second field.
     Argument(&'static str, &'static str),
-    /// This word, if a later part is given and the part before is the other word.
+    /// Insert the second token if a later argument is present and the previous argument equals the
+    /// first.
     After(&'static str, &'static str),
-    /// Nothing, which is probably a mistake: this word is what to write.
+    /// Insert nothing, but warn that the omission is probably an error and suggest this value.
     Warn(&'static str),
 }
 
-// === impl Form ===
-
 impl DirectiveForm {
-    /// A directive that is a table in TOML.
+    /// Creates the form of a directive that is a table in TOML and has no arguments or properties.
     pub(crate) const fn new(syntax: &'static str) -> Self {
         Self {
             syntax,
@@ -126,7 +124,7 @@ impl DirectiveForm {
         }
     }
 
-    /// The same with an argument that `false` stands for in TOML.
+    /// Sets the argument that `false` translates to in TOML.
     pub(crate) const fn negated(self, word: &'static str) -> Self {
         Self {
             negated: Some(word),
@@ -134,38 +132,34 @@ impl DirectiveForm {
         }
     }
 
-    /// The same of another shape.
     pub(crate) const fn shaped(self, shape: TomlShape) -> Self {
         Self { shape, ..self }
     }
 
-    /// The same with arguments.
     pub(crate) const fn arguments(self, arguments: &'static [ArgumentForm]) -> Self {
         Self { arguments, ..self }
     }
 
-    /// The same with properties.
     pub(crate) const fn properties(self, properties: &'static [PropertyForm]) -> Self {
         Self { properties, ..self }
     }
 
-    /// The name of the directive.
     pub(crate) fn name(&self) -> &'static str {
         first_word(self.syntax)
     }
 
-    /// The names of its properties.
+    /// Returns the names of the directive's properties.
     pub(crate) fn property_names(&self) -> impl Iterator<Item = &'static str> + use<> {
         let named = |property: &&PropertyForm| !matches!(property.value, TomlValueKind::Lines);
         self.properties.iter().filter(named).map(PropertyForm::name)
     }
 
-    /// Whether a word is one of its properties.
+    /// Returns whether `word` is the name of one of the directive's properties.
     pub(crate) fn has_property(&self, word: &str) -> bool {
         self.property_names().any(|property| property == word)
     }
 
-    /// The syntax of the directive, or of a property.
+    /// Returns the syntax line of the directive or property named `word`.
     pub(crate) fn syntax_of(&self, word: &str) -> Option<&'static str> {
         if word == self.name() {
             return Some(self.syntax);
@@ -177,10 +171,7 @@ impl DirectiveForm {
     }
 }
 
-// === impl Property ===
-
 impl PropertyForm {
-    /// A property with a value.
     const fn new(syntax: &'static str, value: TomlValueKind) -> Self {
         Self {
             syntax,
@@ -189,57 +180,58 @@ impl PropertyForm {
         }
     }
 
-    /// One that is there or not.
+    /// Declares a property without arguments.
     pub(crate) const fn flag(syntax: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::Flag)
     }
 
-    /// One with one of two words, the first of which says yes.
+    /// Declares a property that accepts one of two keywords, the first of which means `true`.
     pub(crate) const fn switch(syntax: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::Switch)
     }
 
-    /// One with one word.
+    /// Declares a property with one argument.
     pub(crate) const fn word(syntax: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::Word)
     }
 
-    /// One with words.
+    /// Declares a property with a list of arguments.
     pub(crate) const fn words(syntax: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::Words)
     }
 
-    /// One with zones, or without for all of them.
+    /// Declares a property with an optional list of zones. Without zones it applies to all names.
     pub(crate) const fn zones(syntax: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::Zones)
     }
 
-    /// One whose first word is one of a few, each with a key of its own.
+    /// Declares a property whose first argument is one of several keywords, each with its own TOML
+    /// key.
     pub(crate) const fn choice(syntax: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::Choice)
     }
 
-    /// One whose words have keys of their own.
+    /// Declares a property whose arguments have their own TOML keys.
     pub(crate) const fn table(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
         Self::new(syntax, TomlValueKind::Table(parts))
     }
 
-    /// One that may be repeated, and whose words have keys of their own.
+    /// Declares a repeatable property whose arguments have their own TOML keys.
     pub(crate) const fn tables(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
         Self::new(syntax, TomlValueKind::Tables(parts))
     }
 
-    /// One that has no key in TOML.
+    /// Declares a property that has no TOML key.
     pub(crate) const fn line(syntax: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::None)
     }
 
-    /// Lines of the block, whatever they say.
+    /// Declares a TOML key that holds verbatim lines of the directive's block.
     pub(crate) const fn lines(syntax: &'static str, key: &'static str) -> Self {
         Self::new(syntax, TomlValueKind::Lines).with_key(key)
     }
 
-    /// The same with another key in TOML.
+    /// Overrides the property's TOML key.
     pub(crate) const fn with_key(self, key: &'static str) -> Self {
         Self {
             key: Some(key),
@@ -247,22 +239,18 @@ impl PropertyForm {
         }
     }
 
-    /// Its name.
     pub(crate) fn name(&self) -> &'static str {
         first_word(self.syntax)
     }
 
-    /// The words that the first one may be.
+    /// Returns the keywords that the property accepts as its first argument.
     pub(crate) fn choices(&self) -> impl Iterator<Item = &'static str> + use<> {
         let choices = self.syntax.split(' ').nth(1);
         choices.into_iter().flat_map(|choices| choices.split('|'))
     }
 }
 
-// === impl Part ===
-
 impl ArgumentForm {
-    /// A part that is written in a way.
     const fn new(key: &'static str, word: ArgumentKind) -> Self {
         Self {
             key,
@@ -271,36 +259,35 @@ impl ArgumentForm {
         }
     }
 
-    /// One that is a word.
+    /// Declares an argument that is a single token.
     pub(crate) const fn word(key: &'static str) -> Self {
         Self::new(key, ArgumentKind::One)
     }
 
-    /// One that is several words.
+    /// Declares an argument that is a list of tokens.
     pub(crate) const fn words(key: &'static str) -> Self {
         Self::new(key, ArgumentKind::Several)
     }
 
-    /// One that is a word behind its key.
+    /// Declares an argument that is written as its key followed by a value.
     pub(crate) const fn named(key: &'static str) -> Self {
         Self::new(key, ArgumentKind::Named)
     }
 
-    /// One that is there or not.
+    /// Declares a keyword argument that is either present or absent.
     pub(crate) const fn flag(key: &'static str) -> Self {
         Self::new(key, ArgumentKind::Flag)
     }
 
-    /// The same with something in its place where it is missing.
+    /// Sets the fallback for when the argument's TOML key is absent.
     pub(crate) const fn or(self, missing: ArgumentFallback) -> Self {
         Self { missing, ..self }
     }
 }
 
-/// What to do with a property that stands among the arguments.
+/// The hint for a property that was written among a directive's arguments.
 pub(crate) const MISPLACED_PROPERTY_HINT: &str = "write it into the braces, on a line of its own";
 
-/// The word that a line begins with.
 fn first_word(line: &'static str) -> &'static str {
     line.split(' ').next().unwrap_or(line)
 }

@@ -12,10 +12,10 @@ use crate::token::Token;
 use crate::zone::ZoneSpec;
 use crate::zone::expand;
 
-/// What a server block answers for, and where.
+/// The address of a server block: its protocol, zones and port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerBlockKey {
-    /// How queries travel.
+    /// The protocol on which the block listens.
     pub scheme: Scheme,
     /// The zones: one, or several for an address range.
     pub zones: Vec<Name>,
@@ -23,7 +23,7 @@ pub struct ServerBlockKey {
     pub port: u16,
 }
 
-/// How queries travel to a server block.
+/// The protocol on which a server block receives queries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Scheme {
     /// `dns://`: UDP and TCP.
@@ -37,16 +37,15 @@ pub enum Scheme {
     Quic,
 }
 
-/// The port of a key that names none.
+/// The port for a `dns://` key that does not specify one.
 pub const DEFAULT_PORT: u16 = 53;
 
-/// The port of a key for TLS or QUIC that names none (RFC 7858 §3.1, RFC 9250 §4.1.1).
+/// The default port for TLS and QUIC (RFC 7858 §3.1, RFC 9250 §4.1.1).
 const TLS_PORT: u16 = 853;
 
-/// The same for HTTPS.
 const HTTPS_PORT: u16 = 443;
 
-/// Reads a key. A mistake is noted, and there is no key then.
+/// Parses a server block key. Reports an error and returns `None` if it is invalid.
 pub(crate) fn read(
     token: &Token,
     default_port: u16,
@@ -60,7 +59,6 @@ pub(crate) fn read(
     Some(Located::new(key, &token.position))
 }
 
-/// Reads the text of a key.
 fn read_key(text: &str, default_port: u16) -> Result<ServerBlockKey, String> {
     let parts = ZoneSpec::split(text).map_err(|error| error.to_string())?;
     let scheme = read_scheme(parts.scheme)?;
@@ -96,7 +94,7 @@ fn read_key(text: &str, default_port: u16) -> Result<ServerBlockKey, String> {
     })
 }
 
-/// The key for all names.
+/// Formats the key of the root zone for a scheme and port.
 pub(crate) fn root_key(scheme: Scheme, port: u16) -> String {
     match scheme {
         Scheme::Dns => format!(".:{port}"),
@@ -104,13 +102,13 @@ pub(crate) fn root_key(scheme: Scheme, port: u16) -> String {
     }
 }
 
-/// The address in brackets.
+/// Parses an IP address in square brackets.
 fn parse_bracketed_address(zone: &str) -> Option<IpAddr> {
     let address = zone.strip_prefix('[')?.strip_suffix(']')?;
     address.parse().ok()
 }
 
-/// Says how a block listens on an address.
+/// Returns the error for a key that is an IP address, with a hint to use `bind`.
 fn address_as_key_error(address: IpAddr, key: &str) -> String {
     let bind = if address.is_unspecified() {
         String::new()
@@ -123,8 +121,8 @@ fn address_as_key_error(address: IpAddr, key: &str) -> String {
     )
 }
 
-/// Reads a scheme. To serve an encrypted one in the clear would be worse than not to
-/// serve it.
+/// Parses a scheme. Unsupported encrypted schemes are errors, because serving them in plaintext
+/// would be worse than not serving them.
 fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
     let Some(scheme) = scheme else {
         return Ok(Scheme::Dns);
@@ -149,13 +147,11 @@ fn read_scheme(scheme: Option<&str>) -> Result<Scheme, String> {
     ))
 }
 
-/// Schemes CoreDNS has and this server does not serve.
+/// Schemes that CoreDNS supports and this server does not.
 const UNSUPPORTED_SCHEMES: [&str; 2] = ["grpc", "https3"];
 
-// === impl Scheme ===
-
 impl Scheme {
-    /// As a key spells it.
+    /// Returns the scheme as written in a key, without `://`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Dns => "dns",
@@ -165,8 +161,8 @@ impl Scheme {
         }
     }
 
-    /// Whether two schemes can have one port number: QUIC needs UDP alone, TLS and HTTPS
-    /// need TCP alone.
+    /// Returns whether two schemes can use the same port number: QUIC uses only UDP, while TLS and
+    /// HTTPS use only TCP.
     pub(crate) fn shares_port(self, other: Self) -> bool {
         let both = [self, other];
         self == other || both.contains(&Self::Quic) && !both.contains(&Self::Dns)

@@ -1,4 +1,5 @@
-//! Ways to read what CoreDNS accepts although it is probably a mistake. Each gives a warning.
+//! Lenient parsing of input that CoreDNS accepts but that is probably wrong. Each case produces a
+//! warning.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -14,12 +15,12 @@ use crate::words::ArgumentCursor;
 use crate::zone::parse_zones;
 
 impl DirectiveScope<'_> {
-    /// Warns about a word.
+    /// Reports a warning at a token.
     pub(crate) fn warn_at(&mut self, token: &Token, message: impl Into<String>) {
         self.sink.warn(&token.position, message);
     }
 
-    /// Warns that this directive, or the part of it that begins at a word, has no effect.
+    /// Warns that this directive, or the part of it that starts at `token`, has no effect.
     pub(crate) fn warn_ignored(
         &mut self,
         token: &Token,
@@ -39,7 +40,7 @@ impl DirectiveScope<'_> {
         });
     }
 
-    /// Ignores the current word, which is an unknown property, and the rest of its line.
+    /// Skips an unknown property and the rest of its line, with a warning.
     pub(crate) fn ignore_property(&mut self, words: &mut ArgumentCursor<'_>) {
         let name = words.current();
         words.rest();
@@ -52,7 +53,7 @@ impl DirectiveScope<'_> {
         self.warn_ignored(name, IgnoredExtent::Part, message);
     }
 
-    /// Ignores the rest of a line.
+    /// Skips the rest of the line, with a warning if it is not empty.
     pub(crate) fn ignore_rest(&mut self, words: &mut ArgumentCursor<'_>) {
         if let [first, ..] = words.rest() {
             let message = format!(
@@ -63,8 +64,8 @@ impl DirectiveScope<'_> {
         }
     }
 
-    /// Ends a property after which CoreDNS ignores the line. Another property is left to be
-    /// read, because that is what its author meant.
+    /// Finishes a property after which CoreDNS ignores the rest of the line. If another property
+    /// follows, it is left to be parsed, because that is what the author meant.
     pub(crate) fn end_property(&mut self, words: &mut ArgumentCursor<'_>) {
         match words.peek() {
             Some(next) if self.plugin.form.has_property(&next.text) => {
@@ -78,7 +79,7 @@ impl DirectiveScope<'_> {
         }
     }
 
-    /// Reads a duration, and takes a negative one as zero.
+    /// Parses a duration. A negative one is replaced by zero, with a warning.
     pub(crate) fn duration_or_zero(
         &mut self,
         words: &ArgumentCursor<'_>,
@@ -93,7 +94,7 @@ impl DirectiveScope<'_> {
         }))
     }
 
-    /// Returns the value of a range that is closest to the number that a word gave.
+    /// Clamps `number` to `range`, and warns at `token` if that changes it.
     pub(crate) fn clamp(&mut self, token: &Token, number: i64, range: RangeInclusive<u32>) -> u32 {
         let (min, max) = range.into_inner();
         let clamped = u32::try_from(number.max(0)).unwrap_or(max).clamp(min, max);

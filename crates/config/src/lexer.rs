@@ -1,8 +1,7 @@
-//! Text to words.
+//! Splits a Corefile into tokens.
 //!
-//! A word is a run of characters without white space, or anything between
-//! double quotes. `#` begins a comment. Braces are ordinary words here; the
-//! parser gives them their meaning.
+//! A token is a run of characters without whitespace, or any text between double quotes. `#` starts
+//! a comment. Braces are ordinary tokens here; the parser gives them their meaning.
 
 use std::str::Chars;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use crate::foreign_syntax;
 use crate::position::SourcePosition;
 use crate::token::Token;
 
-/// Reads the words of a file.
+/// Splits the text of a file into tokens.
 pub(crate) fn lex(file: &Arc<str>, text: &str, sink: &mut Diagnostics) -> Vec<Token> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     sink.secrets.search(text);
@@ -31,30 +30,25 @@ pub(crate) fn lex(file: &Arc<str>, text: &str, sink: &mut Diagnostics) -> Vec<To
     lexer.tokens
 }
 
-/// The state of reading one file.
+/// The tokenizer for one Corefile.
 struct Lexer<'a> {
-    /// The name of the file.
     file: Arc<str>,
-    /// What has not been read.
     chars: Chars<'a>,
     /// The line of the next character.
     line: u32,
     /// The column of the next character.
     column: u32,
-    /// Whether no word has been read on this line.
+    /// Whether no token has been read on this line yet.
     at_line_start: bool,
-    /// The last line whose rest was searched for a `}` in vain.
+    /// The last line that was searched for a `}` without success, remembered to avoid rescanning
+    /// it.
     line_without_brace: u32,
-    /// The words so far.
     tokens: Vec<Token>,
-    /// Takes what is wrong.
     sink: &'a mut Diagnostics,
 }
 
-// === impl Lexer ===
-
 impl Lexer<'_> {
-    /// Reads to the end.
+    /// Tokenizes the remaining input.
     fn run(&mut self) {
         while !self.sink.has_stopped() {
             let position = self.position();
@@ -71,7 +65,7 @@ impl Lexer<'_> {
         }
     }
 
-    /// Reads a word without quotes, whose first character is taken.
+    /// Reads an unquoted token whose first character is already consumed.
     fn read_word(&mut self, first: char, position: SourcePosition) {
         let mut text = String::from(first);
         while let Some(next) = self.peek() {
@@ -106,7 +100,7 @@ impl Lexer<'_> {
         self.push(text, position, false);
     }
 
-    /// What to write where a `#` follows a part of a word.
+    /// Returns the hint for a `#` directly after `text`, where it starts a comment.
     fn remedy(&self, text: &str) -> String {
         let line = self.tokens.iter().rev();
         let names_upstreams = !self.at_line_start
@@ -149,7 +143,7 @@ impl Lexer<'_> {
         self.push(text, position, true);
     }
 
-    /// Goes to the end of the line.
+    /// Skips to the end of the line.
     fn skip_comment(&mut self) {
         self.sink.count_comments(1);
         while self.peek().is_some_and(|next| next != '\n') {
@@ -157,7 +151,6 @@ impl Lexer<'_> {
         }
     }
 
-    /// Adds a word.
     fn push(&mut self, text: String, position: SourcePosition, literal: bool) {
         self.sink.count_words(1, text.len(), &position);
         let first_on_line = std::mem::take(&mut self.at_line_start);
@@ -169,7 +162,7 @@ impl Lexer<'_> {
         });
     }
 
-    /// The place of the next character.
+    /// Returns the position of the next character.
     fn position(&self) -> SourcePosition {
         SourcePosition {
             file: Arc::clone(&self.file),
@@ -178,12 +171,11 @@ impl Lexer<'_> {
         }
     }
 
-    /// The next character.
     fn peek(&self) -> Option<char> {
         self.chars.clone().next()
     }
 
-    /// Takes the next character and counts it.
+    /// Consumes the next character and updates the line and column.
     fn next_char(&mut self) -> Option<char> {
         let character = self.chars.next()?;
         if character == '\n' {
@@ -196,11 +188,10 @@ impl Lexer<'_> {
     }
 }
 
-/// How many characters after `{$` belong to a reference with a default,
-/// `NAME:default text}`; 0 when it is no such reference.
+/// Returns how many characters after `{$` belong to a reference with a default
+/// (`NAME:default text}`), or 0 if it is not such a reference.
 ///
-/// Only this form may hold white space, so every other text lexes as it does
-/// in CoreDNS.
+/// Only this form may contain whitespace, so all other text is tokenized as in CoreDNS.
 ///
 /// Returns `None` if the line ends first.
 fn reference_with_default(rest: &str) -> Option<usize> {

@@ -1,18 +1,16 @@
-//! Corefile and TOML to typed, validated configuration.
+//! Parses a Corefile or TOML file into a typed, validated configuration.
 //!
 //! ```text
 //! text --lexer--> words --env--> words --parser, imports--> blocks --build--> Config
 //! TOML ----------------toml (same blocks, same words)---------^
 //! ```
 //!
-//! The language is CoreDNS's, with these additions: `{$VAR:default}`, blocks
-//! on one line, and directives of this server. Where CoreDNS silently misreads
-//! a mistake, there is an error or a warning. Every error of a file is
-//! reported at once, with file, line and column.
+//! The language is CoreDNS's, with these additions: `{$VAR:default}`, one-line blocks, and this
+//! server's own directives. Input that CoreDNS silently misreads causes an error or a warning. All
+//! errors in a file are reported at once, with file, line and column.
 //!
-//! The crate reads files that are imported or hold secrets, and looks whether
-//! files that are named exist. It opens no socket and resolves no name, and the environment
-//! is an argument.
+//! The crate reads imported files and files with secrets, and checks that referenced files exist.
+//! It opens no sockets and resolves no names, and the environment is passed in as an argument.
 
 #![forbid(unsafe_code)]
 

@@ -1,10 +1,8 @@
-//! What people write by habit and the language does not have: commas between
-//! the words of a list, ports behind a bare IPv6 address, wildcards for zones,
-//! other quotes than `"`, `true` behind what is on by being there, properties
-//! without braces.
+//! Detects common syntax slips: commas in lists, a port after an unbracketed IPv6 address,
+//! wildcards as zones, quotes other than `"`, `true` after a flag, and properties outside braces.
 //!
-//! This looks at the words of a configuration before they are given a meaning,
-//! so that a directive need not know of it, nor which form the text has.
+//! The checks run on the tokens before directives are interpreted, so they apply to both file
+//! formats and need no code in the directives.
 
 use std::net::Ipv6Addr;
 
@@ -16,24 +14,24 @@ use crate::token::RawBlock;
 use crate::token::RawDirective;
 use crate::token::Token;
 
-/// What a list is made of.
+/// The type of the items in an argument list, which determines the checks that apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ListKind {
-    /// Names of zones.
+    /// Zone names.
     Zones,
-    /// Names of zones, or none for all names.
+    /// Zone names, where an empty list means all names.
     AllOrZones,
-    /// Addresses, perhaps with a port; before them there may be a zone.
+    /// Addresses with optional ports, possibly preceded by a zone.
     Upstreams,
     /// Addresses, networks or interfaces.
     Addresses,
-    /// Files, and what may follow them. Their names may have commas.
+    /// File paths, which may contain commas, and the arguments that follow them.
     Files,
     /// Anything else.
     Words,
 }
 
-/// Takes the commas out of lists, and says what is probably meant otherwise.
+/// Splits comma-separated lists and warns about probable syntax slips in all server blocks.
 pub(crate) fn lint_blocks(blocks: &mut [RawBlock], sink: &mut Diagnostics) {
     for block in blocks {
         for key in &block.keys {
@@ -48,7 +46,6 @@ pub(crate) fn lint_blocks(blocks: &mut [RawBlock], sink: &mut Diagnostics) {
     }
 }
 
-/// Reads the lists of one directive.
 fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
     let name = directive.name.text.as_str();
     let warns = !NON_COREDNS_DIRECTIVES.contains(&name);
@@ -57,7 +54,7 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
         LISTS.iter().find(list).map(|(_, _, kind)| *kind)
     };
     if let Some(kind) = kind_of("") {
-        // What follows the names of `log` is text.
+        // The arguments after the names of `log` are a format string.
         let is_text = |token: &Token| {
             let has_blanks = || token.text.contains(char::is_whitespace);
             token.text.contains('{') || name == "log" && has_blanks()
@@ -78,9 +75,8 @@ fn lint_directive(directive: &mut RawDirective, sink: &mut Diagnostics) {
     }
 }
 
-/// Reads a list.
 fn lint_list(words: &mut Vec<Token>, kind: ListKind, warns: bool, sink: &mut Diagnostics) {
-    // A variable of the environment may have a list, which TOML takes for one word.
+    // An environment variable may expand to a list, which is a single token in TOML.
     let has_blanks = !matches!(kind, ListKind::Files | ListKind::Words);
     let is_separator = move |c: char| c == ',' || has_blanks && c.is_whitespace();
     if words.iter().any(|word| word.text.contains(is_separator)) {
@@ -104,13 +100,14 @@ fn lint_list(words: &mut Vec<Token>, kind: ListKind, warns: bool, sink: &mut Dia
     }
 }
 
-/// The zones that a word of TOML has: a variable of the environment may have several.
+/// Splits a TOML value into zones, because an environment variable may expand to several.
 pub(crate) fn split_zones(word: Token) -> Vec<Token> {
     let is_separator = |c: char| c == ',' || c.is_whitespace();
     split_token(word, is_separator, false, &mut Diagnostics::default())
 }
 
-/// The words that commas keep apart, or blanks within quotes.
+/// Splits a token at separator characters. If `warns` is set, also warns about commas in an
+/// unquoted token.
 fn split_token(
     word: Token,
     is_separator: impl Fn(char) -> bool,
@@ -127,7 +124,7 @@ fn split_token(
         );
         sink.warn(&word.position, message);
     }
-    // The name of a file may have commas within it.
+    // A file path may contain commas, so only trailing ones are removed.
     if ["/", "./", "../"]
         .iter()
         .any(|start| word.text.starts_with(start))
@@ -135,7 +132,7 @@ fn split_token(
         let text = word.text.trim_end_matches(',').to_owned();
         return vec![Token { text, ..word }];
     }
-    // In a pattern of names, a label between braces may have any name.
+    // In a name pattern, separators inside braces are part of the placeholder.
     let mut is_label = false;
     let is_between = move |c: char| {
         is_label = c == '{' || is_label && c != '}';
@@ -157,9 +154,9 @@ fn split_token(
         .collect()
 }
 
-/// Says which quotes are a part of their word.
+/// Warns about quote characters that are read as part of a value.
 fn warn_of_quotes(directive: &RawDirective, sink: &mut Diagnostics) {
-    // Its conditions have quotes of their own.
+    // Expressions in `view` have their own quoting.
     if directive.name.text == "view" {
         return;
     }
@@ -175,10 +172,10 @@ fn warn_of_quotes(directive: &RawDirective, sink: &mut Diagnostics) {
     }
 }
 
-/// Says that a property stands among the arguments.
+/// Warns about a property name among a directive's arguments.
 fn warn_of_property(directive: &RawDirective, sink: &mut Diagnostics) {
     let name = directive.name.text.as_str();
-    // An upstream may have any name; the first one has to be one.
+    // Skip the zone and the first upstream, which is required and may have any name.
     let first = if name == "forward" { 2 } else { 0 };
     let Some(form) = form_of(name) else { return };
     let is_property = |word: &&Token| !word.literal && form.has_property(&word.text);
@@ -195,7 +192,7 @@ fn warn_of_property(directive: &RawDirective, sink: &mut Diagnostics) {
     }
 }
 
-/// Says that a yes or no is no zone.
+/// Warns about a boolean such as `true` where zones are expected.
 fn warn_of_boolean(name: &Token, words: &[Token], kind: ListKind, sink: &mut Diagnostics) {
     let [word] = words else { return };
     if kind != ListKind::AllOrZones {
@@ -208,7 +205,7 @@ fn warn_of_boolean(name: &Token, words: &[Token], kind: ListKind, sink: &mut Dia
     } else if !is_one_of(&["true", "yes", "on", "all", "any", "always", "*"]) {
         return;
     } else if name.literal {
-        // In TOML it has a value.
+        // In TOML, the key needs a value.
         format!("for all names, write {name_text} = true")
     } else {
         format!("for all names, write '{name_text}' alone")
@@ -217,7 +214,7 @@ fn warn_of_boolean(name: &Token, words: &[Token], kind: ListKind, sink: &mut Dia
     sink.warn(&word.position, message);
 }
 
-/// Says that a wildcard is no zone.
+/// Warns about a wildcard where a zone name is expected.
 fn warn_of_wildcard(word: &Token, sink: &mut Diagnostics) {
     if let Some(zone) = word.text.strip_prefix("*.").filter(|zone| !zone.is_empty()) {
         let message = format!(
@@ -229,7 +226,7 @@ fn warn_of_wildcard(word: &Token, sink: &mut Diagnostics) {
     }
 }
 
-/// Says that a port behind an IPv6 address is a part of it.
+/// Warns about an unbracketed IPv6 address that seems to end in a port.
 fn warn_of_port(word: &Token, sink: &mut Diagnostics) {
     let (scheme, address) = match word.text.split_once("://") {
         Some((scheme, rest)) => (format!("{scheme}://"), rest),
@@ -248,13 +245,14 @@ fn warn_of_port(word: &Token, sink: &mut Diagnostics) {
     }
 }
 
-/// Directives that CoreDNS does not have: commas are a part of their syntax.
+/// Directives that CoreDNS does not have, in which commas are valid separators.
 const NON_COREDNS_DIRECTIVES: [&str; 2] = ["docker-cluster", "traefik-externals"];
 
 /// Ports that DNS servers listen on.
 const COMMON_DNS_PORTS: [&str; 6] = ["53", "443", "853", "5053", "5335", "5353"];
 
-/// The lists, by directive and property; without a property, the arguments.
+/// The argument lists to check, as directive, property and kind. An empty property means the
+/// directive's own arguments.
 const LISTS: &[(&str, &str, ListKind)] = &[
     ("acl", "", ListKind::Zones),
     ("acl", "allow", ListKind::Words),

@@ -1,4 +1,4 @@
-//! From the text of a configuration to the whole configuration.
+//! Entry points for loading and validating a complete configuration.
 
 use std::sync::Arc;
 
@@ -40,34 +40,34 @@ use crate::validate::transfer;
 use crate::validate::tsig;
 use crate::validate::wan_address;
 
-/// What a configuration depends on besides its text.
+/// The inputs for loading a configuration, other than its text.
 #[derive(Clone, Copy)]
 pub struct LoadOptions<'a> {
-    /// The port of keys that name none (`-dns.port`); `None` for 53. The
-    /// built-in configuration listens on it instead of 54.
+    /// The port for keys that do not specify one (`-dns.port`), or `None` for 53. If set, the
+    /// built-in configuration also uses it instead of 54.
     pub default_port: Option<u16>,
-    /// The environment.
+    /// The environment variables.
     pub env: Env<'a>,
 }
 
-/// A configuration and what is doubtful about it.
+/// A successfully loaded configuration, with its warnings.
 #[derive(Clone, Debug)]
 pub struct LoadedConfig {
-    /// The configuration.
+    /// The validated configuration.
     pub config: ValidatedConfig,
-    /// Doubts, in the order of the text.
+    /// The warnings, in source order.
     pub warnings: Vec<ConfigWarning>,
-    /// What is written and has no effect.
+    /// The directives and properties that have no effect.
     pub ignored: Vec<IgnoredDirective>,
-    /// The words that later messages about this configuration must not show.
+    /// The secret values to redact from later messages about this configuration.
     pub secrets: Secrets,
 }
 
-/// The text of the built-in configuration, that of `Corefile.example`.
+/// The built-in configuration, which is the text of `Corefile.example`.
 pub const BUILTIN_COREFILE: &str = include_str!("../../../Corefile.example");
 
-/// The text of a configuration file, in whatever encoding it was saved. What is
-/// no text becomes U+FFFD: it may stand in a comment.
+/// Decodes a configuration file, detecting its encoding. Invalid bytes become U+FFFD rather than an
+/// error, because they may be in a comment.
 pub fn decode_config_text(octets: Vec<u8>) -> String {
     let octets = portolan_text::decode(octets);
     String::from_utf8(octets)
@@ -76,13 +76,13 @@ pub fn decode_config_text(octets: Vec<u8>) -> String {
 
 /// Loads a Corefile.
 ///
-/// `file` is its name as the operator typed it: messages show it, and
-/// relative imports start from its directory.
+/// `file` is the path as the operator typed it. It appears in messages, and relative imports are
+/// resolved against its directory.
 ///
 /// # Errors
 ///
-/// Every mistake of the text. An empty one is a mistake: an editor may have
-/// truncated the file.
+/// Returns all errors in the text. An empty file is an error, because an editor may have truncated
+/// it.
 pub fn load_corefile(
     file: &str,
     text: &str,
@@ -94,11 +94,11 @@ pub fn load_corefile(
         .map_err(|errors| misplaced::explain(file, text, ConfigFormat::Corefile, errors))
 }
 
-/// Loads a configuration in TOML, which gives the same as a Corefile.
+/// Loads a TOML configuration, with the same result as the equivalent Corefile.
 ///
 /// # Errors
 ///
-/// Every mistake of the values; of the form of the text, the first.
+/// Returns the first TOML syntax error, or else all errors in the values.
 pub fn load_toml(
     file: &str,
     text: &str,
@@ -110,11 +110,11 @@ pub fn load_toml(
         .map_err(|errors| misplaced::explain(file, text, ConfigFormat::Toml, errors))
 }
 
-/// Loads the built-in configuration, which is in force when there is no file.
+/// Loads the built-in configuration, which applies when there is no file.
 ///
 /// # Errors
 ///
-/// What the environment has wrong.
+/// Fails if an environment variable is invalid.
 pub fn load_builtin(options: &LoadOptions<'_>) -> Result<LoadedConfig, ConfigErrors> {
     let mut sink = Diagnostics::default();
     let mut blocks = parse(BUILTIN_NAME, BUILTIN_COREFILE, options.env, &mut sink);
@@ -128,7 +128,7 @@ pub fn load_builtin(options: &LoadOptions<'_>) -> Result<LoadedConfig, ConfigErr
     build_and_validate(BUILTIN_NAME, blocks, options, sink)
 }
 
-/// Gives the blocks their meaning and checks the whole.
+/// Interprets the parsed blocks and validates the configuration as a whole.
 fn build_and_validate(
     file: &str,
     mut raw: Vec<RawBlock>,
@@ -214,7 +214,7 @@ fn read_version(env: Env<'_>, start: &SourcePosition, sink: &mut Diagnostics) ->
     sink.ok_or_record(address).unwrap_or(default)
 }
 
-/// Says what is legal and probably a mistake in the whole.
+/// Warns about valid but suspicious combinations across the whole configuration.
 fn warn_about(config: &ValidatedConfig, sink: &mut Diagnostics) {
     docker_cluster::warn_of_foreign_names(&config.blocks, sink);
     for block in &config.blocks {
@@ -252,7 +252,8 @@ fn warn_about(config: &ValidatedConfig, sink: &mut Diagnostics) {
     }
 }
 
-/// Says that a directive for the process has no effect, if another one counts.
+/// Warns that a process-wide directive has no effect because the `effective` one, in another place,
+/// is used.
 fn warn_if_overridden<T: PartialEq>(
     name: &'static str,
     own: Option<&Located<T>>,
@@ -271,7 +272,6 @@ fn warn_if_overridden<T: PartialEq>(
     }
 }
 
-/// Name of the built-in configuration in messages.
 const BUILTIN_NAME: &str = "built-in Corefile";
 
 /// The key of the built-in configuration that follows `-dns.port`.

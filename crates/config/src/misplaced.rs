@@ -1,8 +1,8 @@
-//! What stands in the wrong place: a text of the other form, a page of Markdown
-//! with its fences, a property outside of the braces of its directive.
+//! Diagnoses misplaced text: a file in the other format, pasted Markdown code fences, or a property
+//! outside its directive's braces.
 //!
-//! It is looked for only where there are mistakes already. Those that follow from
-//! a text in the wrong form are told no more.
+//! These checks only run if there are errors already. Errors that result from the wrong format are
+//! suppressed.
 
 use crate::diagnostic::ConfigError;
 use crate::diagnostic::ConfigErrors;
@@ -12,16 +12,15 @@ use crate::position::SourcePosition;
 use crate::token::RawDirective;
 use crate::token::Token;
 
-/// The two forms of a configuration.
+/// The file format of a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConfigFormat {
-    /// A Corefile.
     Corefile,
-    /// TOML.
     Toml,
 }
 
-/// The mistakes of a text, or the one that they all follow from.
+/// Replaces `errors` with their root cause if the text is in the wrong format, and otherwise
+/// returns them unchanged.
 pub(crate) fn explain(
     file: &str,
     text: &str,
@@ -40,8 +39,8 @@ pub(crate) fn explain(
     }
 }
 
-/// Says where a word belongs that stands as a directive behind others, and is a property:
-/// into the braces of the nearest directive that has it, else of any.
+/// Returns a hint if an unknown directive is really a property. The hint names the nearest
+/// preceding directive with that property, or else all directives that have it.
 pub(crate) fn misplaced_property_hint(word: &str, before: &[RawDirective]) -> Option<String> {
     let having = FORMS.iter().filter(|form| form.has_property(word));
     let having: Vec<&str> = having.map(|form| form.name()).collect();
@@ -63,7 +62,7 @@ pub(crate) fn misplaced_property_hint(word: &str, before: &[RawDirective]) -> Op
     ))
 }
 
-/// The line that shows what a text is, and what to do.
+/// Detects text in the wrong format. Returns the line number that shows it and an error message.
 fn detect_wrong_format(text: &str, form: ConfigFormat) -> Option<(usize, &'static str)> {
     let lines = || (1..).zip(text.lines().map(str::trim));
     if let Some((number, _)) = lines().find(|(_, line)| is_fence(line)) {
@@ -84,12 +83,12 @@ fn detect_wrong_format(text: &str, form: ConfigFormat) -> Option<(usize, &'stati
     }
 }
 
-/// Whether a line begins or ends a block of code in Markdown.
+/// Returns whether a line is a Markdown code fence.
 pub(crate) fn is_fence(line: &str) -> bool {
     line.starts_with("```") || line.starts_with("~~~")
 }
 
-/// Whether a first line is one of TOML: a table, or a key with a value.
+/// Returns whether the first line of a file looks like TOML: a table header or a key with a value.
 fn is_toml(line: &str) -> bool {
     let line = line.split('#').next().unwrap_or_default().trim_end();
     let is_table = line.starts_with('[') && line.ends_with(']');
@@ -103,11 +102,10 @@ fn is_toml(line: &str) -> bool {
             .is_some_and(|(key, _)| is_key(key.trim()))
 }
 
-/// Whether a first line is one of a Corefile: keys with a brace, or an import.
+/// Returns whether the first line of a file looks like a Corefile: keys with a brace, or an import.
 fn is_corefile(line: &str) -> bool {
     line.starts_with("import ") || line.contains('{') && !line.contains('=')
 }
 
-/// What to do with a fence.
 pub(crate) const CODE_FENCE_ERROR: &str =
     "this line is a Markdown code fence that was copied with the text: remove all such lines";

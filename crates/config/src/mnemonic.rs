@@ -4,14 +4,12 @@ use portolan_proto::{Class, Rcode};
 
 pub(crate) use portolan_expression::record_type;
 
-/// Reads a class.
 pub(crate) fn class(text: &str) -> Option<Class> {
     // RFC 1035 §3.2.4: CSNET.
     let obsolete = text.eq_ignore_ascii_case("CS").then_some(Class(2));
     obsolete.or_else(|| text.parse().ok())
 }
 
-/// Reads a response code.
 pub(crate) fn rcode(text: &str) -> Option<Rcode> {
     match text.to_ascii_uppercase().as_str() {
         "NOTIMPL" => Some(Rcode::NOTIMP),

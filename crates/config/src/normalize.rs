@@ -1,10 +1,10 @@
-//! Rewrites lines that CoreDNS accepts in several spellings to the one that their directive
-//! and `convert` understand.
+//! Normalizes lines that CoreDNS accepts in several spellings to the one that the directive's
+//! parser and `convert` expect.
 
 use crate::diagnostic::Diagnostics;
 use crate::token::{RawDirective, RawProperty, Token};
 
-/// Rewrites the properties of a directive.
+/// Normalizes the properties of a directive.
 pub(crate) fn properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
     for property in directive.block.iter_mut().flatten() {
         match (directive.name.text.as_str(), property.name.text.as_str()) {
@@ -15,8 +15,8 @@ pub(crate) fn properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
     }
 }
 
-/// Lowers the case of the keywords, and adds the selector that older releases of CoreDNS
-/// did not have.
+/// Lowercases the keywords of a `header` rule, and adds the `response` selector, which older
+/// CoreDNS releases did not have.
 fn header_rule(property: &mut RawProperty, sink: &mut Diagnostics) {
     for word in std::iter::once(&mut property.name).chain(property.arguments.first_mut()) {
         let lower = word.text.to_ascii_lowercase();
@@ -36,8 +36,8 @@ fn header_rule(property: &mut RawProperty, sink: &mut Diagnostics) {
     }
 }
 
-/// Joins the words of a record that lacks its quotes. CoreDNS takes each word for a record,
-/// and fails every query.
+/// Joins the tokens of an unquoted `template` record into one. CoreDNS treats each token as a
+/// record and fails every query.
 fn quote_record(property: &mut RawProperty, sink: &mut Diagnostics) {
     let has_spaces = |word: &Token| word.text.contains(char::is_whitespace);
     let words = &property.arguments;

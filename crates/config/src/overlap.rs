@@ -1,5 +1,5 @@
-//! Blocks that stand in one another's way: the same zone twice on a listener,
-//! or a port that is bound to addresses by one block and to all by another.
+//! Detects conflicts between server blocks: a zone served twice on one listener, or a port that one
+//! block binds to specific addresses and another to all.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -15,14 +15,14 @@ use crate::key::ServerBlockKey;
 use crate::position::Located;
 use crate::position::SourcePosition;
 
-/// Where a zone is served: on an address, or on all; and by which key of which block.
+/// The key position and block that serve a zone, by bind address (`None` for all addresses).
 type ZoneListeners<'a> = BTreeMap<Option<BindTarget>, (&'a SourcePosition, &'a ServerBlock)>;
 
-/// Notes every conflict between blocks.
+/// Reports all conflicts between server blocks.
 pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mixed = check_schemes(blocks, sink);
     let mut conflicts = mixed.clone();
-    // What blocks serve that take every query.
+    // The zones served by blocks without `view` conditions.
     let mut served: BTreeMap<(Scheme, u16, &Name), ZoneListeners<'_>> = BTreeMap::new();
     for block in blocks {
         let targets = bind_targets(block);
@@ -30,8 +30,8 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
             for zone in &key.zones {
                 let entry = served.entry((key.scheme, key.port, zone)).or_default();
                 for target in &targets {
-                    // Blocks with conditions are for some queries each, and may have their
-                    // zone together.
+                    // Blocks with `view` conditions each handle only some queries, so they may
+                    // share a zone.
                     if has_conditions(block) {
                         if let Some((first, _)) = entry.get(target) {
                             let this = listener(key, zone, target.as_ref());
@@ -52,13 +52,13 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     check_ports(blocks, &conflicts, sink);
 }
 
-/// Whether a block is for some queries only.
+/// Returns whether a block has `view` conditions.
 fn has_conditions(block: &ServerBlock) -> bool {
     let view = block.view.as_ref();
     view.is_some_and(|view| !view.conditions.is_empty())
 }
 
-/// Says that a block before this one takes its queries.
+/// Formats the warning for a block that is shadowed by an earlier block without a `view`.
 fn never_reached(this: &str, first: &SourcePosition) -> String {
     format!(
         "this block is never reached for {this}: the block at {first} has no 'view', comes first \
@@ -66,7 +66,7 @@ fn never_reached(this: &str, first: &SourcePosition) -> String {
     )
 }
 
-/// The addresses a block listens on; `None` for all.
+/// Returns the addresses that a block listens on, where `None` means all.
 pub(crate) fn bind_targets(block: &ServerBlock) -> Vec<Option<BindTarget>> {
     let mut targets = Vec::new();
     for bind in &block.bind {
@@ -82,7 +82,7 @@ pub(crate) fn bind_targets(block: &ServerBlock) -> Vec<Option<BindTarget>> {
     targets
 }
 
-/// What is wrong with serving a zone on a target besides what is served.
+/// Returns an error if serving `zone` on `target` conflicts with an entry of `served`.
 fn conflict(
     key: &Located<ServerBlockKey>,
     zone: &Name,
@@ -122,7 +122,7 @@ fn conflict(
     None
 }
 
-/// A zone on a target as CoreDNS writes it.
+/// Formats a zone and its listen address as CoreDNS does.
 fn listener(key: &ServerBlockKey, zone: &Name, target: Option<&BindTarget>) -> String {
     let (scheme, port) = (key.scheme.as_str(), key.port);
     match target {
@@ -131,7 +131,7 @@ fn listener(key: &ServerBlockKey, zone: &Name, target: Option<&BindTarget>) -> S
     }
 }
 
-/// Notes ports that two schemes want. Gives them.
+/// Reports ports that are used by incompatible schemes, and returns them.
 fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) -> BTreeSet<u16> {
     let mut mixed = BTreeSet::new();
     let mut schemes: BTreeMap<(u16, Scheme), &Located<ServerBlockKey>> = BTreeMap::new();
@@ -156,8 +156,8 @@ fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) -> BTr
     mixed
 }
 
-/// Notes ports that some blocks bind and others do not: the kernel would
-/// split the queries between them.
+/// Reports ports on which only some blocks use `bind`, because the kernel would split the queries
+/// between them.
 fn check_ports(blocks: &[Located<ServerBlock>], reported: &BTreeSet<u16>, sink: &mut Diagnostics) {
     let mut seen: BTreeMap<u16, (bool, &SourcePosition)> = BTreeMap::new();
     let mut reported = reported.clone();
@@ -184,6 +184,7 @@ fn check_ports(blocks: &[Located<ServerBlock>], reported: &BTreeSet<u16>, sink: 
     }
 }
 
-/// What is said of a view that takes every query, where another block does so as well.
+/// The error for a view without conditions whose zone is also served by another unconditional
+/// block.
 const NO_CONDITION: &str = "'expr' is missing: without it the view matches every query, and another block for the same \
      zone also matches every query; write 'expr CONDITION' into its braces";

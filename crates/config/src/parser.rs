@@ -1,10 +1,10 @@
-//! Words to server blocks.
+//! Parses tokens into server blocks.
 //!
-//! The grammar is CoreDNS's, with one-line blocks (`. { whoami }`) besides.
-//! What a directive's words mean is not known here.
+//! The grammar is CoreDNS's, plus one-line blocks (`. { whoami }`). The arguments of directives are
+//! not interpreted here.
 //!
-//! A mistake is noted and reading goes on with the next directive or block, so
-//! that one run reports them all.
+//! After an error, parsing resumes at the next directive or block, so that one run reports all
+//! errors.
 
 mod body;
 mod import;
@@ -28,12 +28,13 @@ use crate::token::RawBlock;
 use crate::token::RawDirective;
 use crate::token::Token;
 
-/// Reads the server blocks of a Corefile.
+/// Parses the server blocks of a Corefile, expanding environment variable references.
 pub(crate) fn parse(file: &str, text: &str, env: Env<'_>, sink: &mut Diagnostics) -> Vec<RawBlock> {
     read(file, text, EnvExpansion::Replaced, env, sink)
 }
 
-/// Reads them as they are written, with references to the environment. Imports are followed.
+/// Parses the server blocks of a Corefile without expanding environment variable references.
+/// Imports are still followed.
 pub(crate) fn parse_as_written(
     file: &str,
     text: &str,
@@ -43,7 +44,6 @@ pub(crate) fn parse_as_written(
     read(file, text, EnvExpansion::Kept, env, sink)
 }
 
-/// Reads the server blocks of a Corefile.
 fn read(
     file: &str,
     text: &str,
@@ -74,44 +74,36 @@ fn read(
     parser.blocks
 }
 
-/// The state of reading a configuration.
+/// The parser that turns Corefile tokens into raw server blocks.
 struct CorefileParser<'a> {
-    /// What is left to read.
     stream: TokenStream,
     /// The snippets defined so far.
     snippets: BTreeMap<String, Arc<[Token]>>,
-    /// The files imported so far.
+    /// A cache of the tokens of the files imported so far.
     files: BTreeMap<PathBuf, Arc<[Token]>>,
-    /// How many snippets have been imported.
     snippet_imports: usize,
-    /// How many files have been imported.
     file_imports: usize,
-    /// What becomes of references to the environment.
+    /// Whether environment variable references are expanded.
     references: EnvExpansion,
-    /// The environment.
     env: Env<'a>,
-    /// Whether what was left has been given up.
+    /// Whether the remaining input was abandoned after a fatal error.
     gave_up: bool,
-    /// Takes what is wrong.
     sink: &'a mut Diagnostics,
-    /// The blocks so far.
     blocks: Vec<RawBlock>,
 }
 
-/// How a block goes on after its keys.
+/// The way a server block's body starts after its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BlockBodyStart {
-    /// With a brace that has not been taken.
+    /// With an opening brace that is not consumed yet.
     Brace,
-    /// With a brace that was glued to the last key.
+    /// With an opening brace that was attached to the last key and is already consumed.
     Opened,
-    /// Not at all: `{}` stood there.
+    /// With `{}`, an empty body.
     Empty,
-    /// Without a brace, to the end of the file.
+    /// Without a brace: the body runs to the end of the file.
     Bare,
 }
-
-// === impl Parser ===
 
 impl CorefileParser<'_> {
     /// Reads a server block or a snippet.
@@ -140,7 +132,6 @@ impl CorefileParser<'_> {
         });
     }
 
-    /// Reads what follows the keys.
     fn body(&mut self, body: BlockBodyStart, start: &SourcePosition, into: &mut Vec<RawDirective>) {
         match body {
             BlockBodyStart::Brace => {
@@ -153,7 +144,6 @@ impl CorefileParser<'_> {
         }
     }
 
-    /// Reads the keys of a block.
     fn keys(&mut self) -> (Vec<Token>, BlockBodyStart) {
         let mut keys: Vec<Token> = Vec::new();
         let mut expects_another = false;
@@ -196,7 +186,7 @@ impl CorefileParser<'_> {
         }
     }
 
-    /// The key of a word like `.:53{`, whose brace lacks its space.
+    /// Recovers the key from a token like `.:53{`, and reports the missing space before the brace.
     fn key_with_attached_brace(&mut self, token: &Token) -> Option<Token> {
         let key = token.strip_attached_brace()?;
         if self.stream.peek().is_some_and(Token::opens) {
@@ -216,7 +206,7 @@ impl CorefileParser<'_> {
         })
     }
 
-    /// Reads a snippet, whose name was just taken, and keeps its words.
+    /// Parses and stores a snippet whose name was just consumed.
     fn snippet(&mut self, name: String, position: &SourcePosition, body: BlockBodyStart) {
         match body {
             BlockBodyStart::Brace => {
@@ -249,7 +239,7 @@ impl CorefileParser<'_> {
         self.error_brace("}", &not_closed(position));
     }
 
-    /// Keeps the words of a snippet.
+    /// Stores the tokens of a snippet, or reports a duplicate name.
     fn define(&mut self, name: String, position: &SourcePosition, tokens: Vec<Token>) {
         if self.snippets.contains_key(&name) {
             self.sink.error(ConfigError::parsing(
@@ -261,8 +251,7 @@ impl CorefileParser<'_> {
         self.snippets.insert(name, Arc::from(tokens));
     }
 
-    /// Gives up on what is left. It would only lead to errors that follow
-    /// from the one that was told.
+    /// Abandons the remaining input, which would only produce follow-on errors.
     fn give_up(&mut self) {
         self.stream.abandon();
         self.gave_up = true;
@@ -276,7 +265,7 @@ impl CorefileParser<'_> {
         ));
     }
 
-    /// Says that `{}` is taken as an empty block.
+    /// Warns that `{}` is treated as an empty block.
     fn warn_empty_block(&mut self, token: &Token) {
         self.sink.warn(
             &token.position,
@@ -284,7 +273,7 @@ impl CorefileParser<'_> {
         );
     }
 
-    /// Reports that the last word is not followed by a brace.
+    /// Reports that `brace` was expected after the last token.
     fn error_brace(&mut self, brace: &str, why: &str) {
         if let Some(last) = self.stream.last()
             && !self.gave_up
@@ -293,7 +282,7 @@ impl CorefileParser<'_> {
         }
     }
 
-    /// Reports a mistake at the next word.
+    /// Reports an error at the next token.
     fn error_here(&mut self, message: &str) {
         if let Some(token) = self.stream.peek() {
             let error = ConfigError::parsing(&token.position, message);
@@ -301,7 +290,7 @@ impl CorefileParser<'_> {
         }
     }
 
-    /// Reports a mistake at the last word.
+    /// Reports an error at the last consumed token.
     fn error_at_last(&mut self, message: &str) {
         if let Some(token) = self.stream.last()
             && !self.gave_up
@@ -312,12 +301,12 @@ impl CorefileParser<'_> {
     }
 }
 
-/// The name in a key of the form `(name)`.
+/// Returns the name from a key of the form `(name)`.
 fn snippet_name(key: &Token) -> Option<&str> {
     key.text.strip_prefix('(')?.strip_suffix(')')
 }
 
-/// Says which block lacks its closing brace.
+/// Formats the note that identifies an unclosed block.
 fn not_closed(start: &SourcePosition) -> String {
     format!(" (the block that begins at {start} is not closed)")
 }

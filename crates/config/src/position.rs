@@ -1,38 +1,35 @@
-//! Where something was written.
+//! Source positions of configuration items.
 
 use std::fmt;
 use std::ops::Deref;
 use std::ops::DerefMut;
 use std::sync::Arc;
 
-/// A place in a configuration file.
+/// A file, line and column in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SourcePosition {
-    /// The file: the main one as the operator typed it, an imported one as
-    /// an absolute path.
+    /// The file name: as the operator typed it for the main file, and an absolute path for an
+    /// imported one.
     pub file: Arc<str>,
-    /// Line, from 1.
+    /// The line number, starting at 1.
     pub line: u32,
-    /// Column in characters, from 1.
+    /// The column in characters, starting at 1.
     pub column: u32,
 }
 
-/// A value and the place where it was written.
+/// A value together with its position in the configuration.
 ///
-/// Two of them are equal when the values are: where something was written is
-/// no part of what it says.
+/// Equality compares only the values and ignores the positions.
 #[derive(Clone)]
 pub struct Located<T> {
-    /// What was written.
+    /// The parsed value.
     pub value: T,
-    /// Where it was written.
+    /// The position of the value in the configuration.
     pub position: SourcePosition,
 }
 
-// === impl Position ===
-
 impl SourcePosition {
-    /// The first character of a file.
+    /// Returns the position of the first character of a file.
     pub fn start_of(file: &str) -> Self {
         Self {
             file: Arc::from(file),
@@ -48,10 +45,8 @@ impl fmt::Display for SourcePosition {
     }
 }
 
-// === impl Located ===
-
 impl<T> Located<T> {
-    /// Ties a value to the place where it was written.
+    /// Attaches a source position to a value.
     pub fn new(value: T, position: &SourcePosition) -> Self {
         Self {
             value,

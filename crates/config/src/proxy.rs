@@ -1,11 +1,11 @@
-//! `proxy`, which CoreDNS had before `forward`, read as that.
+//! Translates CoreDNS's obsolete `proxy` directive to `forward`.
 
 use crate::diagnostic::Diagnostics;
 use crate::token::RawBlock;
 use crate::token::RawDirective;
 use crate::token::RawProperty;
 
-/// Makes every `proxy` a `forward`, and says so.
+/// Rewrites every `proxy` directive to `forward`, with a warning.
 pub(crate) fn translate_to_forward(blocks: &mut [RawBlock], sink: &mut Diagnostics) {
     let directives = blocks.iter_mut().flat_map(|block| &mut block.directives);
     for directive in directives.filter(|directive| directive.name.text == "proxy") {
@@ -19,7 +19,7 @@ pub(crate) fn translate_to_forward(blocks: &mut [RawBlock], sink: &mut Diagnosti
     }
 }
 
-/// Makes its properties those of `forward`.
+/// Rewrites the properties of a `proxy` directive to those of `forward`.
 fn translate_properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
     let Some(block) = &mut directive.block else {
         return;
@@ -43,17 +43,16 @@ fn translate_properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
     });
 }
 
-/// What stands for a property of `proxy`.
+/// The `forward` equivalent of a `proxy` property.
 enum PropertyReplacement {
-    /// The same: `forward` has it, or says that it has not.
+    /// Left as it is, for `forward` to accept or reject.
     Unchanged,
-    /// A property, and its argument.
+    /// Replaced by this property name and optional argument.
     Replaced(&'static str, Option<&'static str>),
-    /// Nothing, and why.
+    /// Dropped, with the reason for the warning.
     Dropped(&'static str),
 }
 
-/// What stands for a property of `proxy`.
 fn replacement_for(property: &RawProperty) -> PropertyReplacement {
     let words: Vec<&str> = property
         .arguments

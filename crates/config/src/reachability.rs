@@ -1,10 +1,9 @@
-//! The order in which the stages of a block are asked, and which of them can
-//! be reached at all.
+//! The order in which the stages of a server block run, and which of them queries can reach.
 //!
-//! The order is fixed; the order of the text counts only among several
-//! `forward`. The names that hosts, file, auto, zone, docker-cluster and traefik-externals
-//! know are answered there. A name that none of them knows goes on only if each of
-//! them that is in charge of it lets it fall through.
+//! The order is fixed; the order in the file matters only among several `forward` directives. Names
+//! known to hosts, file, auto, zone, docker-cluster or traefik-externals are answered there. An
+//! unknown name continues only if every one of these that is responsible for it has a matching
+//! `fallthrough`.
 //!
 //! `portolan check` runs without sockets and sources, so it cannot query the server's routing.
 //! [`reach`] predicts it instead, and `tests/console/routing.rs` compares the prediction with the
@@ -25,26 +24,24 @@ use crate::zone::list;
 
 pub(crate) use self::shadow::find_shadowed;
 
-/// One stage of a server block.
+/// A description of one stage of a server block, including whether queries can reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StageInfo {
-    /// The directive.
+    /// The name of the directive.
     pub name: &'static str,
-    /// Where it is written.
+    /// The directive's position in the configuration.
     pub position: SourcePosition,
-    /// What it does here, or why it cannot be reached.
+    /// A description of what the stage does, or of why it is unreachable.
     pub note: String,
     /// Whether any query can reach it. The target of a local alias is not counted as a query.
     pub reached: bool,
-    /// How to fix the configuration, if ordinary queries miss the stage by mistake.
+    /// A hint for fixing the configuration, if ordinary queries miss the stage unintentionally.
     pub remedy: Option<String>,
 }
 
-// === impl ServerBlock ===
-
 impl ServerBlock {
-    /// Whether any directive of the block answers queries. If none does,
-    /// they are refused.
+    /// Returns whether any directive of the block answers queries. If none does, queries are
+    /// refused.
     pub fn answers(&self) -> bool {
         let has_names = !ReachabilityModel::new(self, &[]).locals.is_empty();
         let answers = |found: &DirectiveOccurrence<'_>| {
@@ -53,7 +50,7 @@ impl ServerBlock {
         has_names || !self.forward.is_empty() || self.occurrences().iter().any(answers)
     }
 
-    /// The names of the directives that handle queries, as CoreDNS counts them, each once.
+    /// Returns the names of the block's directives that CoreDNS would count as handlers.
     pub fn handlers(&self) -> BTreeSet<&'static str> {
         let is_off = |name| name == "traefik-externals" && !has_traefik(self);
         let found = self.occurrences().into_iter();
@@ -62,7 +59,7 @@ impl ServerBlock {
         names.filter(|name| !is_off(*name)).collect()
     }
 
-    /// The stages in the order they are asked.
+    /// Returns the block's stages in the order in which they run.
     pub fn stages(&self) -> Vec<StageInfo> {
         let root = Name::root();
         let route = ReachabilityModel::new(self, slice::from_ref(&root));
@@ -87,7 +84,7 @@ impl ServerBlock {
         settings.map(|found| (found.name, found.position)).collect()
     }
 
-    /// Adds the stages that answer from a table, a cache or upstreams.
+    /// Appends the local, cache and `forward` stages.
     fn push_fixed(&self, route: &ReachabilityModel<'_>, stages: &mut Vec<StageInfo>) {
         stages.extend(route.locals.iter().map(|local| route.check_local(local)));
         if let Some(traefik) = &self.traefik_externals
@@ -112,7 +109,7 @@ impl ServerBlock {
                 )
             };
             let stage = route.check_stage("cache", &cache.position, note, covers);
-            // An idle cache changes no answer.
+            // An unreachable cache changes no response, so it needs no fix.
             stages.push(StageInfo {
                 remedy: None,
                 ..stage
@@ -124,7 +121,7 @@ impl ServerBlock {
         }
     }
 
-    /// Every zone that any stage mentions.
+    /// Returns every zone that the block's keys or stages mention.
     fn mentioned_zones(&self) -> impl Iterator<Item = &Name> {
         let hosts = self.hosts.iter().flat_map(|hosts| {
             hosts
@@ -175,7 +172,7 @@ impl ServerBlock {
     }
 }
 
-/// A stage that is reached.
+/// Creates the description of a reachable stage.
 fn reached(name: &'static str, position: &SourcePosition, note: String) -> StageInfo {
     StageInfo {
         name,
@@ -186,7 +183,7 @@ fn reached(name: &'static str, position: &SourcePosition, note: String) -> Stage
     }
 }
 
-/// Whether the names of Traefik's files are served.
+/// Returns whether the block has an enabled `traefik-externals` directive.
 fn has_traefik(block: &ServerBlock) -> bool {
     let traefik = block.traefik_externals.as_ref();
     traefik.is_some_and(|traefik| traefik.enabled)

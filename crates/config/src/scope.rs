@@ -1,4 +1,4 @@
-//! What the setup of a directive may see and use.
+//! The context in which directives are parsed, with helpers for common patterns.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -18,40 +18,31 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::words::DirectiveInfo;
 
-/// The surroundings of a directive.
+/// The context available while one directive of a server block is parsed.
 pub(crate) struct DirectiveScope<'a> {
-    /// The directive.
     pub(crate) plugin: DirectiveInfo,
-    /// The zones of its server block.
     pub(crate) zones: &'a [Name],
-    /// Where relative paths begin.
+    /// The base directory for relative paths.
     pub(crate) root: &'a Path,
-    /// The environment.
     pub(crate) env: Env<'a>,
-    /// Takes what is wrong.
     pub(crate) sink: &'a mut Diagnostics,
 }
 
-/// What every setup of a block shares.
+/// The state shared by the setup functions of all directives in a server block.
 pub(crate) struct BlockSetup<'a> {
-    /// The block as written.
     pub(crate) raw: &'a RawBlock,
-    /// Whether a word is the name of any directive.
+    /// Returns whether a word is the name of a directive.
     pub(crate) is_directive: fn(&str) -> bool,
-    /// Its zones.
     pub(crate) zones: &'a [Name],
-    /// Where relative paths begin.
+    /// The base directory for relative paths.
     pub(crate) root: &'a Path,
-    /// The environment.
     pub(crate) env: Env<'a>,
-    /// Takes what is wrong.
     pub(crate) sink: &'a mut Diagnostics,
 }
-
-// === impl Scope ===
 
 impl DirectiveScope<'_> {
-    /// The one occurrence of a directive that may not be repeated.
+    /// Returns the first occurrence of a directive that must not be repeated, and reports an error
+    /// for each further one.
     pub(crate) fn once<'d>(&mut self, written: &[&'d RawDirective]) -> Option<&'d RawDirective> {
         let (first, others) = written.split_first()?;
         for other in others {
@@ -63,7 +54,7 @@ impl DirectiveScope<'_> {
         Some(first)
     }
 
-    /// The last of several occurrences of a directive, the one that counts.
+    /// Returns the last occurrence of a directive, and warns that it replaces the earlier ones.
     pub(crate) fn last<'d>(&mut self, written: &[&'d RawDirective]) -> Option<&'d RawDirective> {
         let (last, others) = written.split_last()?;
         for other in others {
@@ -81,8 +72,7 @@ impl DirectiveScope<'_> {
         Some(last)
     }
 
-    /// Says that arguments of a directive that has properties alone are not
-    /// read.
+    /// Warns that arguments are ignored, for a directive that accepts only properties.
     pub(crate) fn warn_of_arguments(&mut self, directive: &RawDirective) {
         for token in &directive.arguments {
             let (plugin, word) = (self.plugin.name(), &token.text);
@@ -94,11 +84,11 @@ impl DirectiveScope<'_> {
         }
     }
 
-    /// Reads a directive's block line by line.
+    /// Parses a directive's block line by line.
     ///
-    /// `read` is called with the name of a property as the current word. What
-    /// it leaves unread is taken as a further property, as CoreDNS does it:
-    /// `{ max_fails 2 expire 5s }` is two properties on a line.
+    /// `read` is called with the property's name as the current token. As in CoreDNS, tokens that
+    /// it leaves unread start another property: `{ max_fails 2 expire 5s }` is two properties on
+    /// one line.
     pub(crate) fn properties(
         &mut self,
         directive: &RawDirective,
@@ -117,12 +107,12 @@ impl DirectiveScope<'_> {
         }
     }
 
-    /// Checks that a directive has no properties.
+    /// Reports an error for every property of a directive that accepts none.
     pub(crate) fn no_properties(&mut self, directive: &RawDirective) {
         self.properties(directive, |words, _| Err(words.unknown_property()));
     }
 
-    /// The zones that words stand for, or the block's if there are none.
+    /// Parses `tokens` as zones, or returns the server block's zones if `tokens` is empty.
     pub(crate) fn zones_or_own(
         &mut self,
         words: &ArgumentCursor<'_>,
@@ -141,32 +131,30 @@ impl DirectiveScope<'_> {
         }
     }
 
-    /// The path that a word stands for.
+    /// Resolves a path against the block's `root` directory.
     pub(crate) fn path(&self, text: &str) -> PathBuf {
         self.root.join(text)
     }
 
-    /// A variable of the environment that is set and not empty.
+    /// Returns the value of an environment variable, or `None` if it is unset or empty.
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
         self.env.value(name).filter(|value| !value.is_empty())
     }
 
-    /// Notes a mistake in a word.
+    /// Reports an error at a token.
     pub(crate) fn error_at(&mut self, token: &Token, message: impl Into<String>) {
         self.error_in(&token.position, message);
     }
 
-    /// Notes a mistake at a place.
+    /// Reports an error at a position.
     pub(crate) fn error_in(&mut self, position: &SourcePosition, message: impl Into<String>) {
         self.sink
             .error(ConfigError::plugin(self.plugin.name(), position, message));
     }
 }
 
-// === impl Setup ===
-
 impl BlockSetup<'_> {
-    /// Runs the setup of one directive over its occurrences.
+    /// Calls `setup` with all occurrences in the block of the directive that `form` describes.
     pub(crate) fn run<T>(
         &mut self,
         form: &'static DirectiveForm,

@@ -9,20 +9,20 @@ use std::fmt;
 
 use crate::environment::{Env, Environment};
 
-/// The length of the pieces by which a random secret is found. Messages shorten long words, and
-/// split others at commas or slashes.
+/// The length of the substrings by which a random secret is recognized. Whole-word matching would
+/// fail, because messages shorten long words and split others at commas or slashes.
 const PIECE_LEN: usize = 12;
 
-/// Longer words are public keys or certificates.
+/// The maximum length of a secret. Longer words are public keys or certificates.
 const MAX_LENGTH: usize = 200;
 
-/// Messages may shorten a longer word, which then no longer matches as a whole.
+/// The longest word that messages never shorten. A shortened word does not match as a whole.
 const MAX_UNSHORTENED: usize = 64;
 
 const MAX_PIECES: usize = 500_000;
 const MAX_PHRASES: usize = 1_000;
 
-/// Shorter phrases would match ordinary words of the messages.
+/// The minimum length of a phrase. Shorter ones would match ordinary words in messages.
 const MIN_PHRASE: usize = 4;
 
 const PLACEHOLDER: &str = "[hidden]";
@@ -32,7 +32,7 @@ const PLACEHOLDER: &str = "[hidden]";
 /// They are kept and compared in lowercase, because a word that is read as a name loses its case.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secrets {
-    /// Every piece of the words that look random, and of long secrets.
+    /// Every `PIECE_LEN`-byte substring of the random-looking words and of long secrets.
     pieces: BTreeSet<[u8; PIECE_LEN]>,
     /// Secrets that are known by their context. They may be ordinary words, so they match only
     /// as a whole.
@@ -41,13 +41,11 @@ pub struct Secrets {
     variables: BTreeSet<String>,
 }
 
-/// An environment that searches each value that is read for secrets.
+/// An environment wrapper that scans each value read through it for secrets.
 pub(crate) struct SecretScanningEnv<'a> {
     env: Env<'a>,
     found: RefCell<Secrets>,
 }
-
-// === impl Secrets ===
 
 impl Secrets {
     /// Returns the text with `[hidden]` in place of each secret.
@@ -127,7 +125,7 @@ impl Secrets {
         }
     }
 
-    /// Adds the value of a variable that the text refers to, if its name says that it is secret.
+    /// Adds the value of a referenced environment variable if its name suggests a secret.
     pub(crate) fn add_variable(&mut self, name: &str, value: &str) {
         if !self.variables.insert(name.to_owned()) {
             return;
@@ -149,8 +147,8 @@ impl Secrets {
         }
     }
 
-    /// Adds a secret together with what stands before it. On its own a short one may be a common
-    /// word, and hiding that in unrelated messages would give it away.
+    /// Adds a secret together with the text that precedes it. A short secret alone may be a common
+    /// word, and hiding that in unrelated messages would reveal it.
     fn add_phrase_in(&mut self, context: &str, secret: &str) {
         if !secret.is_empty() {
             self.add_phrase(context);
@@ -183,8 +181,6 @@ impl fmt::Debug for Secrets {
         f.write_str("Secrets(..)")
     }
 }
-
-// === impl Watched ===
 
 impl<'a> SecretScanningEnv<'a> {
     pub(crate) fn new(env: Env<'a>) -> Self {

@@ -1,23 +1,22 @@
-//! Sizes in octets: `65536`, `512KiB`, `16MiB`, `1GB`.
+//! Parser for sizes in bytes: `65536`, `512KiB`, `16MiB`, `1GB`.
 
-/// Why a text is no size.
+/// An error from parsing a size such as `16MiB`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SizeError {
-    /// No whole number comes first, or it is more than 2^64-1 octets.
+    /// The text does not start with an integer, or the size exceeds 2^64-1 bytes.
     #[error("'{0}' is not a size: write a number of bytes, or a number and KiB, MiB or GiB")]
     Invalid(String),
-    /// What follows the number is no unit.
+    /// The text after the number is not a known unit.
     #[error("'{unit}' is not a unit of size{suggestion}")]
     UnknownUnit {
-        /// What follows the number.
         unit: String,
-        /// What may have been meant.
+        /// A hint appended to the message.
         suggestion: String,
     },
 }
 
-/// Units and how many octets they stand for. Those of 1,000 are written out
-/// beside those of 1,024, so that no letter stands for both.
+/// The units and their sizes in bytes. Single letters are not accepted, because they could mean a
+/// power of 1,000 or of 1,024.
 const UNITS: [(&str, u64); 8] = [
     ("", 1),
     ("B", 1),
@@ -29,11 +28,11 @@ const UNITS: [(&str, u64); 8] = [
     ("GB", 1_000_000_000),
 ];
 
-/// Reads a size. Letters may be large or small.
+/// Parses a size in bytes. Units are case-insensitive.
 ///
 /// # Errors
 ///
-/// When the text is no size.
+/// Fails if the number or unit is invalid, or the size overflows.
 pub(crate) fn parse(text: &str) -> Result<u64, SizeError> {
     let invalid = || SizeError::Invalid(text.to_owned());
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -47,7 +46,7 @@ pub(crate) fn parse(text: &str) -> Result<u64, SizeError> {
     number.checked_mul(octets).ok_or_else(invalid)
 }
 
-/// Complains about a unit, and says what to write for its first letter.
+/// Builds the error for an unknown unit, suggesting the full unit for a single letter.
 fn unknown_unit_error(number: u64, unit: &str) -> SizeError {
     let suggestion = match unit {
         "K" | "k" | "M" | "m" | "G" | "g" => {

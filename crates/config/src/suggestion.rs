@@ -1,9 +1,9 @@
-//! The word that was probably meant.
+//! "Did you mean" suggestions for misspelled words.
 
-/// ` (did you mean 'X'?)` for the nearest of the candidates, or nothing if
-/// none is near.
+/// Returns ` (did you mean 'X'?)` for the closest candidate by edit distance, or an empty string if
+/// none is close.
 pub(crate) fn suggestion<'c>(word: &str, candidates: impl IntoIterator<Item = &'c str>) -> String {
-    // Far longer words are near nothing, and the distance costs time.
+    // A very long word is close to no candidate, and computing the distance is expensive.
     if word.len() > MAX_SUGGESTED {
         return String::new();
     }
@@ -19,5 +19,5 @@ pub(crate) fn suggestion<'c>(word: &str, candidates: impl IntoIterator<Item = &'
         .unwrap_or_default()
 }
 
-/// Longest word for which a likely one is looked for.
+/// The maximum length of a word for which a suggestion is computed.
 const MAX_SUGGESTED: usize = 64;

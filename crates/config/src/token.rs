@@ -1,56 +1,49 @@
-//! The words of a configuration, and the structure they are put into.
+//! Tokens and the uninterpreted syntax tree of a configuration.
 
 use crate::position::SourcePosition;
 
-/// One word.
+/// A word of a configuration file, with its position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Token {
-    /// The word, without quotes, environment references replaced.
+    /// The text without quotes, with environment variable references expanded.
     pub(crate) text: String,
-    /// Where it begins.
     pub(crate) position: SourcePosition,
-    /// Whether it is the first of its line.
+    /// Whether this is the first token on its line.
     pub(crate) first_on_line: bool,
-    /// Whether it is text whatever it looks like: it was quoted, or came out
-    /// of the environment. Such a word is never a brace.
+    /// Whether the token was quoted or came from an environment variable. Such a token is never
+    /// treated as a brace.
     pub(crate) literal: bool,
 }
 
-/// A server block as written.
+/// A parsed server block whose directives are not interpreted yet.
 #[derive(Clone, Debug)]
 pub(crate) struct RawBlock {
-    /// What stands before the brace.
+    /// The zone and port keys before the opening brace.
     pub(crate) keys: Vec<Token>,
-    /// What stands in it.
     pub(crate) directives: Vec<RawDirective>,
-    /// Where its first key stands.
+    /// The position of the first key.
     pub(crate) position: SourcePosition,
 }
 
-/// A directive as written.
+/// A parsed directive whose arguments are not interpreted yet.
 #[derive(Clone, Debug)]
 pub(crate) struct RawDirective {
-    /// Its name.
     pub(crate) name: Token,
-    /// The words after the name, on its line.
+    /// The tokens that follow the name on the same line.
     pub(crate) arguments: Vec<Token>,
-    /// The lines of its own block, if it has one.
+    /// The lines inside the directive's braces, or `None` if it has no braces.
     pub(crate) block: Option<Vec<RawProperty>>,
 }
 
-/// A line of a directive's block: at least one word.
+/// One line inside a directive's braces: a name and its arguments.
 #[derive(Clone, Debug)]
 pub(crate) struct RawProperty {
-    /// The first word.
     pub(crate) name: Token,
-    /// The others.
     pub(crate) arguments: Vec<Token>,
 }
 
-// === impl Token ===
-
 impl Token {
-    /// Returns another word at the same place, without copying the text of this one.
+    /// Returns a token with different text at the same position, without copying this token's text.
     pub(crate) fn with_text(&self, text: String) -> Self {
         Self {
             text,
@@ -59,22 +52,22 @@ impl Token {
         }
     }
 
-    /// Whether this opens a block.
+    /// Returns whether this token is an opening brace.
     pub(crate) fn opens(&self) -> bool {
         !self.literal && self.text == "{"
     }
 
-    /// Whether this closes a block.
+    /// Returns whether this token is a closing brace.
     pub(crate) fn closes(&self) -> bool {
         !self.literal && self.text == "}"
     }
 
-    /// Whether this is an empty block without its space, `{}`.
+    /// Returns whether this token is `{}`, an empty block written without a space.
     pub(crate) fn is_empty_block(&self) -> bool {
         !self.literal && self.text == "{}"
     }
 
-    /// The word before a brace that lacks its space, as in `.:53{`.
+    /// Returns the text before a trailing `{` that lacks a space, as in `.:53{`.
     pub(crate) fn strip_attached_brace(&self) -> Option<&str> {
         self.text
             .strip_suffix('{')
@@ -82,10 +75,8 @@ impl Token {
     }
 }
 
-// === impl Directive ===
-
 impl RawDirective {
-    /// Returns whether another occurrence has the same words.
+    /// Returns whether `other` has the same arguments and properties.
     pub(crate) fn has_same_tokens(&self, other: &Self) -> bool {
         self.words().eq(other.words())
     }
@@ -97,10 +88,8 @@ impl RawDirective {
     }
 }
 
-// === impl Property ===
-
 impl RawProperty {
-    /// Makes a line of words; none of no words.
+    /// Builds a property from the tokens of a line. Returns `None` if the line is empty.
     pub(crate) fn from_tokens(words: Vec<Token>) -> Option<Self> {
         let mut words = words.into_iter();
         let name = words.next()?;

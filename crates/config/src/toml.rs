@@ -1,8 +1,8 @@
-//! Configuration in TOML.
+//! The TOML configuration format.
 //!
-//! A file is written down as the words of a Corefile, by the forms that directives
-//! declare ([`crate::form`]), and the words take the same way as those of a Corefile:
-//! the two cannot mean different things.
+//! A TOML file is translated to Corefile tokens using the syntax that each directive declares
+//! ([`crate::form`]). The tokens are then processed like those of a Corefile, so the two formats
+//! cannot differ in meaning.
 
 mod directive;
 mod server;
@@ -26,7 +26,7 @@ use crate::toml::source::TomlSource;
 
 pub(crate) use directive::property_keys;
 
-/// Reads the server blocks of a TOML file.
+/// Parses the server blocks of a TOML file, expanding environment variable references.
 pub(crate) fn parse(
     file: &Arc<str>,
     text: &str,
@@ -39,7 +39,7 @@ pub(crate) fn parse(
     )
 }
 
-/// Reads them as they are written, with references to the environment.
+/// Parses the server blocks of a TOML file without expanding environment variable references.
 pub(crate) fn parse_as_written(
     file: &Arc<str>,
     text: &str,
@@ -53,14 +53,12 @@ pub(crate) fn parse_as_written(
     )
 }
 
-/// How many comments a text in TOML has.
 fn count_comments(text: &str) -> usize {
     let tokens = toml_parser::Source::new(text).lex();
     let is_comment = |token: &toml_parser::lexer::Token| token.kind() == TokenKind::Comment;
     tokens.filter(is_comment).count()
 }
 
-/// Reads the server blocks of a text.
 fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawBlock> {
     let file = match DeTable::parse(text) {
         Ok(file) => file.into_inner(),
@@ -88,14 +86,14 @@ fn read(text: &str, mut source: TomlSource<'_>) -> Vec<RawBlock> {
             },
         }
     }
-    // What is for the process may stand in any block.
+    // Process-wide directives are valid in any block, so add them to the first.
     if let Some(first) = blocks.first_mut() {
         first.directives.extend(directives);
     }
     blocks
 }
 
-/// Notes why a text is no TOML.
+/// Reports a TOML syntax error.
 fn report_syntax_error(text: &str, error: &Error, source: &mut TomlSource<'_>) {
     let offset = error.span().map_or(0, |span| span.start);
     let mut message = error.message().replace('\n', ", ");

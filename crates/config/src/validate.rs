@@ -1,7 +1,7 @@
-//! What only a whole server block tells, or all of them together.
+//! Validation that needs a whole server block or all of them.
 //!
-//! The module of a directive reads its own lines and knows no server block. What has to
-//! fit other directives is checked here, in a module of the same name; most need none.
+//! A directive's module parses only its own lines. Constraints that involve other directives are
+//! checked here, in a module of the same name. Most directives need none.
 
 pub(crate) mod dnssec;
 pub(crate) mod docker_cluster;

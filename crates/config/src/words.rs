@@ -1,4 +1,4 @@
-//! The words of one line of a directive, read one after the other.
+//! A cursor over the tokens of one line of a directive.
 
 use std::slice::Iter;
 use std::time::Duration;
@@ -15,31 +15,27 @@ use crate::token::RawProperty;
 use crate::token::Token;
 use crate::zone::parse_zones;
 
-/// A reader of words that knows how to complain about them.
+/// A cursor over the arguments of a directive or property, with helpers that parse values and build
+/// errors.
 pub(crate) struct ArgumentCursor<'a> {
-    /// The directive whose words they are.
     plugin: DirectiveInfo,
-    /// The directive or property that they belong to.
+    /// The name of the directive or property being parsed.
     name: &'a Token,
-    /// The word read last.
+    /// The most recently consumed token.
     current: &'a Token,
-    /// The words not read.
     rest: Iter<'a, Token>,
 }
 
-/// The directive that is being read, as messages need it.
+/// The directive being parsed, with what its error messages need.
 #[derive(Clone, Copy)]
 pub(crate) struct DirectiveInfo {
-    /// How it is written.
     pub(crate) form: &'static DirectiveForm,
-    /// Whether a word is the name of any directive.
+    /// Returns whether a word is the name of a directive.
     pub(crate) is_directive: fn(&str) -> bool,
 }
 
-// === impl Words ===
-
 impl<'a> ArgumentCursor<'a> {
-    /// The arguments of a directive; the current word is its name.
+    /// Creates a cursor over a directive's arguments. The current token is the directive's name.
     pub(crate) fn arguments(plugin: DirectiveInfo, directive: &'a RawDirective) -> Self {
         Self {
             plugin,
@@ -49,7 +45,7 @@ impl<'a> ArgumentCursor<'a> {
         }
     }
 
-    /// The arguments of a property; the current word is its name.
+    /// Creates a cursor over a property's arguments. The current token is the property's name.
     pub(crate) fn property(plugin: DirectiveInfo, property: &'a RawProperty) -> Self {
         Self {
             plugin,
@@ -59,40 +55,39 @@ impl<'a> ArgumentCursor<'a> {
         }
     }
 
-    /// The word read last.
+    /// Returns the most recently consumed token.
     pub(crate) fn current(&self) -> &'a Token {
         self.current
     }
 
-    /// Reads a word, if there is one.
+    /// Consumes the next token, if there is one.
     pub(crate) fn take(&mut self) -> Option<&'a Token> {
         let token = self.rest.next()?;
         self.current = token;
         Some(token)
     }
 
-    /// Reads a further property on the line, if there is one.
+    /// Consumes the next token as the name of another property on the same line.
     pub(crate) fn take_property(&mut self) -> Option<&'a Token> {
         self.name = self.take()?;
         Some(self.name)
     }
 
-    /// The next word, unread.
+    /// Returns the next token without consuming it.
     pub(crate) fn peek(&self) -> Option<&'a Token> {
         self.rest.as_slice().first()
     }
 
-    /// How many words are unread.
     pub(crate) fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// Reads a word that must be there.
+    /// Consumes the next token. Fails if there is none.
     pub(crate) fn expect(&mut self) -> Result<&'a Token, ConfigError> {
         self.take().ok_or_else(|| self.too_few())
     }
 
-    /// Reads every word that is left.
+    /// Consumes all remaining tokens.
     pub(crate) fn rest(&mut self) -> &'a [Token] {
         let words = self.rest.as_slice();
         self.rest = [].iter();
@@ -100,7 +95,7 @@ impl<'a> ArgumentCursor<'a> {
         words
     }
 
-    /// Reads every word that is left, of which there must be one.
+    /// Consumes all remaining tokens. Fails if there are none.
     pub(crate) fn expect_rest(&mut self) -> Result<&'a [Token], ConfigError> {
         match self.rest() {
             [] => Err(self.too_few()),
@@ -108,7 +103,7 @@ impl<'a> ArgumentCursor<'a> {
         }
     }
 
-    /// Checks that every word has been read.
+    /// Fails if any token remains.
     pub(crate) fn end(&mut self) -> Result<(), ConfigError> {
         match self.take() {
             Some(_) => Err(self.argument_error_because(Some("too many arguments"))),
@@ -116,13 +111,13 @@ impl<'a> ArgumentCursor<'a> {
         }
     }
 
-    /// Reads a duration that is not negative.
+    /// Parses the next token as a non-negative duration. `what` names the value in errors.
     pub(crate) fn duration(&mut self, what: &str) -> Result<Duration, ConfigError> {
         let token = self.expect()?;
         self.duration_of(token, what)
     }
 
-    /// The duration a word says, which must not be negative.
+    /// Parses `token` as a non-negative duration. `what` names the value in errors.
     pub(crate) fn duration_of(&self, token: &Token, what: &str) -> Result<Duration, ConfigError> {
         let duration = SignedDuration::parse(&token.text)
             .map_err(|error| self.error_at(token, error.to_string()))?;
@@ -131,19 +126,19 @@ impl<'a> ArgumentCursor<'a> {
         })
     }
 
-    /// Reads a size in octets.
+    /// Parses the next token as a size in bytes.
     pub(crate) fn size(&mut self) -> Result<u64, ConfigError> {
         let token = self.expect()?;
         size::parse(&token.text).map_err(|error| self.error_at(token, error.to_string()))
     }
 
-    /// The whole number a word says.
+    /// Parses `token` as a decimal integer.
     pub(crate) fn integer_of(&self, token: &Token) -> Result<i64, ConfigError> {
         parse_integer(&token.text)
             .ok_or_else(|| self.error_at(token, format!("'{}' is not a whole number", token.text)))
     }
 
-    /// Reads a whole number of a type that knows no sign.
+    /// Parses the next token as a non-negative integer that fits in `N`.
     pub(crate) fn count<N: TryFrom<i64>>(&mut self, what: &str) -> Result<N, ConfigError> {
         let token = self.expect()?;
         let number = self.integer_of(token)?;
@@ -154,7 +149,7 @@ impl<'a> ArgumentCursor<'a> {
             .map_err(|_| self.error_at(token, format!("{what} is too large: {number}")))
     }
 
-    /// The zones that words stand for.
+    /// Parses tokens as zones, expanding address ranges to their reverse zones.
     pub(crate) fn zones(&self, words: &[Token]) -> Result<Vec<Name>, ConfigError> {
         let mut zones = Vec::with_capacity(words.len());
         for token in words {
@@ -165,27 +160,28 @@ impl<'a> ArgumentCursor<'a> {
         Ok(zones)
     }
 
-    /// A mistake in the current word.
+    /// Builds an error at the current token.
     pub(crate) fn error(&self, message: impl Into<String>) -> ConfigError {
         self.error_at(self.current, message)
     }
 
-    /// A mistake in a word.
+    /// Builds an error at `token`.
     pub(crate) fn error_at(&self, token: &Token, message: impl Into<String>) -> ConfigError {
         ConfigError::plugin(self.plugin.name(), &token.position, message)
     }
 
-    /// Too few words, or too many.
+    /// Builds the error for a wrong number of arguments.
     pub(crate) fn argument_error(&self) -> ConfigError {
         self.argument_error_because(None)
     }
 
-    /// A word is missing.
+    /// Builds the error for a missing argument.
     fn too_few(&self) -> ConfigError {
         self.argument_error_because(Some("an argument is missing"))
     }
 
-    /// Too few words, or too many, and which of the two.
+    /// Builds the error for a wrong number of arguments, with an optional reason and the expected
+    /// syntax.
     fn argument_error_because(&self, why: Option<&str>) -> ConfigError {
         let syntax = self.plugin.form.syntax_of(&self.name.text);
         let syntax = syntax.map(|syntax| format!("write '{syntax}'"));
@@ -200,7 +196,8 @@ impl<'a> ArgumentCursor<'a> {
         ))
     }
 
-    /// A property the directive does not have.
+    /// Builds the error for an unknown property at the current token, with a suggestion if
+    /// possible.
     pub(crate) fn unknown_property(&self) -> ConfigError {
         let word = &self.current.text;
         let mut suggestion = suggestion(word, self.plugin.form.property_names());
@@ -213,25 +210,22 @@ impl<'a> ArgumentCursor<'a> {
     }
 }
 
-// === impl Plugin ===
-
 impl DirectiveInfo {
-    /// The name of the directive.
     pub(crate) fn name(self) -> &'static str {
         self.form.name()
     }
 }
 
-/// Whether a text says yes, as Joyride reads it; anything else says no.
+/// Parses a boolean as Joyride does: `true`, `1` and `yes` are true, and anything else is false.
 pub(crate) fn is_true(text: &str) -> bool {
-    // Files of variables keep the quotes where Docker reads them.
+    // Docker keeps the quotes around values in env files.
     let text = portolan_text::unquoted(text);
     ["true", "1", "yes"]
         .iter()
         .any(|yes| text.eq_ignore_ascii_case(yes))
 }
 
-/// A whole number in decimal, with an optional sign.
+/// Parses a decimal integer with an optional sign.
 pub(crate) fn parse_integer(text: &str) -> Option<i64> {
     // Go's Atoi and Rust's `parse` accept the same texts.
     text.parse().ok()

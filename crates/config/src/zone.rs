@@ -1,66 +1,56 @@
-//! Zones as they are written: names, and address ranges that stand for their
-//! reverse zones.
+//! Parses zones: domain names, and address ranges that expand to their reverse zones.
 
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use portolan_proto::Name;
 
-/// A zone as written, taken apart.
+/// The components of `[scheme://]zone[:port]`, not yet validated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ZoneSpec<'t> {
     /// The scheme, without `://`.
     pub(crate) scheme: Option<&'t str>,
     /// The name or address range.
     pub(crate) zone: &'t str,
-    /// The text after the last colon if it is made of digits.
+    /// The text after the last colon, if it consists of digits.
     pub(crate) port: Option<&'t str>,
 }
 
-/// Why a text is no zone.
+/// An error from parsing a zone name or address range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ZoneSpecError {
-    /// A colon with nothing behind it.
+    /// A trailing colon without a port.
     #[error("expecting data after last colon: {0:?} (a port, as in '.:53')")]
     MissingPort(String),
-    /// What follows the colon is no port, and no name holds a colon.
+    /// The text after the colon is not a number, and a name cannot contain a colon.
     #[error("zone is not a valid domain name: {zone} (port '{port}' is not a number)")]
-    PortNotNumber {
-        /// The whole text.
-        zone: String,
-        /// What follows the colon.
-        port: String,
-    },
-    /// An IPv6 address.
+    PortNotNumber { zone: String, port: String },
+    /// An IPv6 address without a prefix length.
     #[error("{0} is an address, not a zone: its reverse zone is written {0}/128")]
     Address(IpAddr),
-    /// The length of an address range is no number, or too long.
+    /// The prefix length of an address range is not a number or is too large.
     #[error("zone is not a valid domain name: {0} (not a valid address range)")]
     BadRange(String),
     /// A brace in a name.
     #[error("zone is not a valid domain name: {0} (missing space before a brace?)")]
     Brace(String),
-    /// Not a name.
+    /// An invalid domain name.
     #[error("zone is not a valid domain name: {zone} ({reason})")]
     BadName {
-        /// The text.
         zone: String,
-        /// What the name reader says.
         reason: portolan_proto::NameError,
     },
 }
 
-// === impl ZoneText ===
-
 impl<'t> ZoneSpec<'t> {
-    /// Takes `[scheme://]zone[:port]` apart.
+    /// Splits `[scheme://]zone[:port]` into its components.
     pub(crate) fn split(text: &'t str) -> Result<Self, ZoneSpecError> {
         let (scheme, rest) = match text.split_once("://") {
             Some((scheme, rest)) => (Some(scheme), rest),
             None => (None, text),
         };
         let (zone, port) = match rest.rsplit_once(':') {
-            // The last group of an IPv6 address is no port.
+            // The last group of an IPv6 address is not a port.
             _ if rest.parse::<IpAddr>().is_ok() => (rest, None),
             Some((_, "")) => return Err(ZoneSpecError::MissingPort(rest.to_owned())),
             Some((zone, port)) if port.bytes().all(|octet| octet.is_ascii_digit()) => {
@@ -72,14 +62,13 @@ impl<'t> ZoneSpec<'t> {
     }
 }
 
-/// The zones a text stands for: one for a name, one or more for a range of
-/// addresses. Scheme and port do not matter.
+/// Parses a name into one zone, or an address range into one or more reverse zones. A scheme and a
+/// port are ignored.
 pub(crate) fn parse_zones(text: &str) -> Result<Vec<Name>, ZoneSpecError> {
     expand(ZoneSpec::split(text)?.zone)
 }
 
-/// The zones that a name or an address range without scheme and port stands
-/// for.
+/// Expands a name or address range, without scheme and port, to its zones.
 pub(crate) fn expand(zone: &str) -> Result<Vec<Name>, ZoneSpecError> {
     if let Ok(range) = zone.parse::<IpNet>() {
         return Ok(reverse_zones(range));
@@ -110,8 +99,7 @@ pub(crate) fn expand(zone: &str) -> Result<Vec<Name>, ZoneSpecError> {
         })
 }
 
-/// The reverse zones of a range, split on the next octet (IPv4) or nibble
-/// (IPv6).
+/// Returns the reverse zones of a range, split at the next octet (IPv4) or nibble (IPv6) boundary.
 fn reverse_zones(range: IpNet) -> Vec<Name> {
     let (step, length) = zone_cut(range);
     let dropped = usize::from((range.max_prefix_len() - length) / step);
@@ -129,12 +117,12 @@ fn reverse_zones(range: IpNet) -> Vec<Name> {
         .collect()
 }
 
-/// Returns how many reverse zones a range stands for.
+/// Returns the number of reverse zones that a range expands to.
 pub(crate) fn reverse_zone_count(range: IpNet) -> usize {
     1 << (zone_cut(range).1 - range.prefix_len())
 }
 
-/// Returns the bits of one label, and the prefix length of the reverse zones of a range.
+/// Returns the number of address bits per label, and the prefix length of a range's reverse zones.
 fn zone_cut(range: IpNet) -> (u8, u8) {
     // A zone cut falls between labels: RFC 1035 §3.5 makes one of each octet,
     // RFC 3596 §2.5 one of each nibble.
@@ -150,7 +138,7 @@ pub(crate) fn ancestors(name: &Name) -> impl Iterator<Item = Name> {
     std::iter::successors(Some(name.clone()), Name::parent)
 }
 
-/// Zones as text.
+/// Formats zones as a space-separated list.
 pub(crate) fn list(zones: &[Name]) -> String {
     zones
         .iter()
@@ -159,16 +147,16 @@ pub(crate) fn list(zones: &[Name]) -> String {
         .join(" ")
 }
 
-/// Whether a zone follows the preferred syntax of RFC 1035 §2.3.1, or is one
-/// that need not: the root, or a reverse zone.
+/// Returns whether a zone follows the preferred syntax of RFC 1035 §2.3.1. The root and reverse
+/// zones are exempt.
 pub(crate) fn is_preferred_syntax(zone: &Name) -> bool {
     let text = zone.to_string();
     let is_reverse = text.ends_with("in-addr.arpa.") || text.ends_with("ip6.arpa.");
     zone.is_root() || is_reverse || zone.labels().all(is_preferred_label)
 }
 
-/// Whether a label is a letter, then letters, digits and hyphens, then no
-/// hyphen.
+/// Returns whether a label starts with a letter, contains only letters, digits and hyphens, and
+/// does not end with a hyphen.
 fn is_preferred_label(label: &[u8]) -> bool {
     label.first().is_some_and(u8::is_ascii_alphabetic)
         && label.last().is_some_and(u8::is_ascii_alphanumeric)
@@ -181,7 +169,6 @@ fn is_preferred_label(label: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    /// The zones of a text, as text.
     fn names(text: &str) -> Vec<String> {
         let zones = parse_zones(text).expect(text);
         zones.iter().map(ToString::to_string).collect()

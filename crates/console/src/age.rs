@@ -1,9 +1,9 @@
-//! How long ago, in a word.
+//! Short formatting of time spans.
 
 use std::time::Duration;
 
-/// A time span as people say it: `3 s`, `5 min`, `2 h`, `4 d`. No time zone is needed to
-/// read it.
+/// Formats a time span in one unit, such as `3 s`, `5 min`, `2 h` or `4 d`. Unlike a timestamp, it
+/// needs no time zone.
 pub fn age(span: Duration) -> String {
     let seconds = span.as_secs();
     match seconds {

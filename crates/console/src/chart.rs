@@ -6,7 +6,7 @@ use std::fmt::{self, Write as _};
 
 use askama::filters::{Html, escape};
 
-/// The queries of one sampling interval.
+/// The query rate and the share of each outcome in one sampling interval of the chart.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ChartSample {
     /// The share of queries that were answered locally, from 0 to 1.
@@ -19,7 +19,7 @@ pub struct ChartSample {
     pub rate: f64,
 }
 
-/// A marker for a name that was added or removed.
+/// A marker on the query chart for a name that was added or removed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ChartMarker {
     /// The time, from 0 at the left edge to 1 at the right edge.
@@ -68,8 +68,6 @@ pub(crate) fn chart(samples: &[ChartSample], markers: &[ChartMarker]) -> String 
     let _ = ChartPlot::new(samples).draw(&mut svg, markers);
     svg
 }
-
-// === impl Plot ===
 
 impl ChartPlot {
     fn new(samples: &[ChartSample]) -> Self {

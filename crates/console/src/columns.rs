@@ -1,6 +1,6 @@
 //! Tables for a terminal.
 
-/// Rows in columns, with two spaces between them.
+/// Formats rows as aligned columns separated by two spaces, one line per row.
 pub fn table<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let width = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column));

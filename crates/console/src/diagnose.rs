@@ -1,4 +1,4 @@
-//! The cause of an answer, and its sentences.
+//! Determines the cause of an answer and describes it in sentences.
 
 mod split;
 mod zone;
@@ -18,21 +18,21 @@ use crate::phrase::join_abridged;
 use crate::phrase::join_list;
 use crate::special;
 
-/// Why a name answers what it answers.
+/// The cause of a query's answer, described for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnosis {
-    /// The cause, in one word.
+    /// The stable identifier of the cause, such as `stopped`.
     pub cause: &'static str,
     /// The first sentence.
     pub title: String,
     /// The sentences that follow.
     pub text: String,
-    /// What can be done about it.
+    /// The suggested fix, if any.
     pub remedy: Option<String>,
 }
 
-/// The cause of an answer: the first that holds, in a fixed order. What else came close is
-/// told beside it.
+/// Determines the cause of an answer: the first that applies, in a fixed order. Also returns
+/// secondary causes and hints.
 pub fn diagnose(facts: &QueryFacts) -> (Diagnosis, Vec<SecondaryCause>) {
     let found = facts
         .diagnose_before_lookup()
@@ -45,10 +45,8 @@ pub fn diagnose(facts: &QueryFacts) -> (Diagnosis, Vec<SecondaryCause>) {
     (found, near)
 }
 
-// === impl Finding ===
-
 impl Diagnosis {
-    /// A cause without a remedy.
+    /// Creates a diagnosis without a remedy.
     fn new(cause: &'static str, title: impl Into<String>, text: impl Into<String>) -> Self {
         Self {
             cause,
@@ -58,7 +56,6 @@ impl Diagnosis {
         }
     }
 
-    /// The same with a remedy.
     fn with_remedy(self, remedy: impl Into<String>) -> Self {
         Self {
             remedy: Some(remedy.into()),
@@ -67,10 +64,8 @@ impl Diagnosis {
     }
 }
 
-// === impl Facts ===
-
 impl QueryFacts {
-    /// What ends a question before anybody looks for its name.
+    /// Diagnoses a query that is decided before its name is looked up.
     fn diagnose_before_lookup(&self) -> Option<Diagnosis> {
         let name = &self.name;
         if self.block.is_none() {
@@ -97,7 +92,7 @@ impl QueryFacts {
                 ..Diagnosis::new("kubernetes_away", self.answer_title(), text)
             });
         }
-        // Directives that answer by themselves need no name in a table.
+        // Directives that answer by themselves do not use the record table.
         let decider = self.decider.as_ref()?;
         if self.zone.is_some() || is_lookup_directive(&decider.name) || is_catch_all(&decider.name)
         {
@@ -107,7 +102,7 @@ impl QueryFacts {
         Some(Diagnosis::new("directive", self.answer_title(), text))
     }
 
-    /// What is known of the name here.
+    /// Diagnoses a query for a local name. Returns `None` if the name is not local.
     fn diagnose_local(&self) -> Option<Diagnosis> {
         let name = &self.name;
         match &self.known {
@@ -152,7 +147,7 @@ impl QueryFacts {
         }
     }
 
-    /// What is answered from the names that are known here.
+    /// Diagnoses a query that is answered with local records.
     fn diagnose_local_records(&self) -> Diagnosis {
         let title = self.answer_title();
         if let (Some(left), [owner]) = (self.lingers, &self.owners[..]) {
@@ -182,7 +177,8 @@ impl QueryFacts {
         }
     }
 
-    /// Who almost has the name, or had it.
+    /// Diagnoses a name that a source almost provides, recently provided or might provide, or that
+    /// looks misspelled.
     fn diagnose_near_miss(&self) -> Option<Diagnosis> {
         let effect = self.effect();
         let title = format!("{} is not a local name.", self.name);
@@ -229,7 +225,7 @@ impl QueryFacts {
         typo.map(|(similar, _)| found("misspelled", format!("Did you mean {similar}?")))
     }
 
-    /// What becomes of a name that nobody here has ever had.
+    /// Diagnoses a name that no local source has any connection to.
     fn diagnose_unknown(&self) -> Diagnosis {
         let (name, effect) = (&self.name, self.effect());
         let not_local = format!("{name} is not a local name.");
@@ -274,9 +270,9 @@ impl QueryFacts {
         Diagnosis::new("unknown", not_local, format!("{decides} {effect}")).with_remedy(remedy)
     }
 
-    /// All that has to change for upstreams to be asked about a name that `decider` stops.
+    /// Returns the remedy that lists all changes needed to forward a name that `decider` stops.
     fn forwarding_remedy(&self, decider: &ConfigRef) -> String {
-        // A pool has no such property: it lets names pass as soon as a stage is behind it.
+        // A pool has no `fallthrough` property: it passes names on whenever a stage follows it.
         if decider.name == "pool" && self.lacks_forward {
             return "Add forward to the server block to resolve unknown names upstream.".to_owned();
         }
@@ -293,7 +289,7 @@ impl QueryFacts {
         )
     }
 
-    /// What the cache answers.
+    /// Diagnoses an answer from the cache.
     fn diagnose_cached(&self, remaining: Option<u32>, is_failure: bool) -> Diagnosis {
         let until = match remaining {
             Some(seconds) => format!("is cached for another {seconds} s."),
@@ -317,7 +313,7 @@ impl QueryFacts {
         Diagnosis::new(cause, self.answer_title(), text).with_remedy(remedy)
     }
 
-    /// Whom `forward` asks.
+    /// Diagnoses a query that is forwarded to upstreams.
     fn diagnose_forwarded(&self) -> Diagnosis {
         let name = &self.name;
         if let ClientResult::Response { code, .. } = &self.result {
@@ -365,7 +361,7 @@ impl QueryFacts {
         Diagnosis::new("forwarded", format!("{name} is looked up upstream."), text)
     }
 
-    /// Why somebody has the name almost: the cause, a sentence and a remedy.
+    /// Returns the cause, a sentence and a remedy for a source that almost provides the name.
     fn describe_near_miss(&self, near_miss: &NearMiss) -> (&'static str, String, String) {
         let (who, name) = (near_miss.owner.short(), &self.name);
         let container = near_miss.owner.name.as_deref().unwrap_or_default();
@@ -455,7 +451,7 @@ impl QueryFacts {
             let remedy = format!("Add the zone of {name} to the server block {other}.");
             return ("other_block", format!("{has}."), remedy);
         };
-        // A dot alone would be read as the end of a sentence.
+        // Quote the root zone, because a dot alone would be read as the end of the sentence.
         let query_block = match &*query_block.name {
             "." => quoted(query_block),
             _ => query_block.clone(),
@@ -468,13 +464,13 @@ impl QueryFacts {
         ("other_block", text, remedy)
     }
 
-    /// Returns the suspect that can be the cause.
+    /// Returns the near miss that can be the main cause, if any.
     fn main_near_miss(&self) -> Option<&NearMiss> {
         let first = self.near_misses.first();
         first.filter(|it| self.block.is_some() || matches!(it.why, NearMissReason::OtherBlock(_)))
     }
 
-    /// What came close to being the cause.
+    /// Returns the secondary causes and similar names to list in addition to the main `cause`.
     fn secondary_causes(&self, cause: &str) -> Vec<SecondaryCause> {
         let mut near: Vec<SecondaryCause> = Vec::new();
         let is_cause = |what: &str, first: bool| {
@@ -502,7 +498,7 @@ impl QueryFacts {
         }
         near.truncate(MAX_SECONDARY_CAUSES);
         if self.known == LocalData::Nothing && !matches!(cause, "zone" | "hidden_by_zone") {
-            // The first slip is the cause, if that is a slip.
+            // If the main cause is a typo, it already names the first suggestion.
             let is_cause = |(_, is_typo): &&(String, bool)| cause == "misspelled" && *is_typo;
             let main_index = self.similar.iter().position(|similar| is_cause(&similar));
             let others = self.similar.iter().enumerate();
@@ -516,7 +512,7 @@ impl QueryFacts {
         near
     }
 
-    /// What the client gets, as a title.
+    /// Returns a title that describes the client's result.
     fn answer_title(&self) -> String {
         let name = &self.name;
         match &self.result {
@@ -538,7 +534,7 @@ impl QueryFacts {
         }
     }
 
-    /// What follows for the client.
+    /// Returns a sentence that describes the effect on clients.
     fn effect(&self) -> String {
         match &self.result {
             ClientResult::NoResponse => "Clients get no answer.".to_owned(),
@@ -553,7 +549,7 @@ impl QueryFacts {
         }
     }
 
-    /// Code of the response, if there is one.
+    /// Returns the response code, if there is a response.
     fn code(&self) -> Option<&str> {
         match &self.result {
             ClientResult::Response { code, .. } => Some(code),
@@ -561,7 +557,8 @@ impl QueryFacts {
         }
     }
 
-    /// Who says what is answered, and perhaps how.
+    /// Returns sentences that name the sources of the answer, with `how` appended to the first, and
+    /// any addresses that are being held.
     fn attribution(&self, how: &str) -> String {
         let is_live = |owner: &&RecordOwner| self.held.iter().all(|(held, _)| held != *owner);
         let owners: Vec<String> = self
@@ -592,7 +589,7 @@ fn quoted(block: &ConfigRef) -> ConfigRef {
     config_ref(&format!("\"{}\"", block.name), &block.written)
 }
 
-/// What an owner is.
+/// Returns the noun for an owner's kind.
 fn kind(owner: &RecordOwner) -> &'static str {
     match &*owner.kind {
         "container" => "container",
@@ -604,7 +601,7 @@ fn kind(owner: &RecordOwner) -> &'static str {
     }
 }
 
-/// Whether a directive answers from names that are known, or asks upstreams.
+/// Returns whether a directive answers from the record table, the cache or upstreams.
 fn is_lookup_directive(directive: &str) -> bool {
     matches!(
         directive,
@@ -618,12 +615,11 @@ fn is_lookup_directive(directive: &str) -> bool {
     )
 }
 
-/// Whether a directive answers what nobody has.
+/// Returns whether a directive answers all names that no other directive has.
 fn is_catch_all(directive: &str) -> bool {
     directive == "whoami"
 }
 
-/// A directive that is written somewhere.
 fn config_ref(name: &str, written: &Option<String>) -> ConfigRef {
     ConfigRef {
         name: name.to_owned(),
@@ -631,10 +627,10 @@ fn config_ref(name: &str, written: &Option<String>) -> ConfigRef {
     }
 }
 
-/// Most values or owners that a sentence has.
+/// The maximum number of values or owners listed in one sentence.
 const MAX_VALUES: usize = 4;
 
-/// Most others that came close.
+/// The maximum number of secondary causes.
 const MAX_SECONDARY_CAUSES: usize = 3;
 
 #[cfg(test)]

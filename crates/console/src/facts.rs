@@ -1,90 +1,91 @@
-//! What is known about a question when somebody wants to know why.
+//! The facts that are gathered about a query in order to explain its answer.
 
 use std::time::Duration;
 
 use crate::RecordOwner;
 use crate::phrase::capitalize;
 
-/// What is known about a question, and about those who may have had a say in it. Names have
-/// no final dot.
+/// Everything known about a query and about the sources that could have affected its answer. Names
+/// have no trailing dot.
 #[derive(Clone, Debug, Default)]
 pub struct QueryFacts {
-    /// The name.
+    /// The queried name.
     pub name: String,
-    /// The type.
+    /// The queried type.
     pub rtype: String,
-    /// Who asks.
+    /// The client's address.
     pub client: String,
-    /// The zone of the server block that is asked; none if there is no block for the name.
+    /// The server block that handles the query, named by its zone; `None` if no block matches.
     pub block: Option<ConfigRef>,
     /// The directive that decides, if one does.
     pub decider: Option<ConfigRef>,
-    /// The other directives that would let the name not pass either.
+    /// The other directives that would also stop the name from falling through.
     pub further_deciders: Vec<ConfigRef>,
     /// Whether the server block has no `forward`.
     pub lacks_forward: bool,
-    /// What the client gets.
+    /// The result that the client gets.
     pub result: ClientResult,
-    /// What this server knows of the name.
+    /// The local records of the name.
     pub known: LocalData,
-    /// The names that aliases lead to.
+    /// The targets of the CNAME chain, in order.
     pub aliases: Vec<String>,
-    /// Who says what is answered.
+    /// The sources of the records in the answer.
     pub owners: Vec<RecordOwner>,
-    /// Who says something else that is not heard, and which directive comes before.
+    /// A source whose records for the name are shadowed, and the directive that shadows them.
     pub shadowed: Option<(RecordOwner, String)>,
     /// The zone that answers, if one does.
     pub zone: Option<ZoneFacts>,
-    /// Who says something that the zone does not take.
+    /// A source whose records for the name the zone ignores.
     pub hidden_by_zone: Option<RecordOwner>,
-    /// The wildcard that the name is answered by.
+    /// The wildcard that answers for the name, if any.
     pub wildcard: Option<String>,
-    /// For how long the only owner is still heard, which has stopped.
+    /// The remaining time for which the name is served, if its only owner has stopped.
     pub lingers: Option<Duration>,
-    /// Owners that have lost the addresses that are answered, and for how long those are kept.
+    /// The owners that have lost the addresses in the answer, each with the remaining hold time.
     pub held: Vec<(RecordOwner, Duration)>,
-    /// Who almost has the name, the likeliest first.
+    /// The sources that almost provide the name, most likely first.
     pub near_misses: Vec<NearMiss>,
-    /// Where the name may stand without being read, in sentences.
+    /// Sentences that describe places which may contain the name but are not read.
     pub unread: Vec<String>,
-    /// Who had the name.
+    /// The source that provided the name until recently.
     pub former_owner: Option<FormerOwner>,
-    /// For how long the engine has been away whose containers may have such names.
+    /// The time for which Docker has been unreachable, if its containers could provide the name.
     pub docker_away: Option<Duration>,
-    /// Why a Kubernetes cluster that may have the name is not followed.
+    /// The reason why a Kubernetes cluster that may provide the name is not being watched.
     pub kubernetes: Option<KubernetesFailure>,
     /// Whether the name fails because the first lists of a Kubernetes cluster are awaited.
     pub awaits_kubernetes: bool,
-    /// Names that may have been meant, and whether a slip of the finger is between.
+    /// Similar known names, each with whether it differs only by a likely typo.
     pub similar: Vec<(String, bool)>,
     /// Whether the client may not use the upstreams.
     pub is_refused: bool,
-    /// Whether the name is one that upstreams have nothing to say about.
+    /// Whether the name is a special-use name, which is not forwarded.
     pub is_special: bool,
-    /// The answer of the cache.
+    /// The cache entry that answers, if any.
     pub cached: Option<CacheEntryFacts>,
-    /// Whom `forward` would ask, in order.
+    /// The upstreams that `forward` would query, in order.
     pub upstreams: Vec<UpstreamFacts>,
-    /// Where `forward` is written that is there for the name.
+    /// The file and line of the `forward` directive that covers the name.
     pub forward: Option<String>,
-    /// Why this server failed the query itself after it was forwarded.
+    /// The reason why this server itself failed the query after forwarding it.
     pub forward_failure: Option<String>,
     /// The setting that keeps queries for MX, TXT and similar types of the name from upstreams.
     pub hidden_types: Option<HiddenTypes>,
-    /// A local name that the upstream's answer leads to, and has other records for.
+    /// A local name in the upstream's CNAME chain whose local records differ.
     pub bypassed: Option<BypassedLocalName>,
     /// The name in the zone that makes the zone deny the query.
     pub deeper_name: Option<DeeperName>,
 }
 
-/// A directive that answers for all types of its names, although it only has addresses.
+/// Details of a directive that answers for all types of its names, although it has only addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HiddenTypes {
-    /// The properties that it needs to pass other types on. Empty if it cannot do that.
+    /// The properties that the directive needs to let other types fall through. Empty if it does
+    /// not support that.
     pub missing: Vec<&'static str>,
 }
 
-/// A local name in the CNAME chain of a forwarded answer.
+/// A local name in the CNAME chain of a forwarded answer, whose local records were bypassed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BypassedLocalName {
     /// The name.
@@ -102,214 +103,215 @@ pub struct DeeperName {
     pub wildcard: Option<String>,
 }
 
-/// Why the objects of a Kubernetes cluster are not followed.
+/// The reason why the objects of a Kubernetes cluster cannot be watched.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KubernetesFailure {
-    /// The cluster.
+    /// The name of the cluster.
     pub cluster: String,
-    /// The kind that may not be listed; none if the API server is away.
+    /// The kind of object that may not be listed; `None` if the API server is unreachable.
     pub forbidden: Option<&'static str>,
-    /// What may help with the error, or the rule that is missing.
+    /// A hint for fixing the error, or the missing RBAC rule.
     pub detail: String,
 }
 
-/// A part of the configuration, and where it is written.
+/// A reference to a directive or server block, with its location in the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigRef {
-    /// A directive, or the zone of a server block.
+    /// The name of the directive, or the zone of the server block.
     pub name: String,
-    /// File and line.
+    /// The file and line, if known.
     pub written: Option<String>,
 }
 
-/// A zone, and how it stands to a name.
+/// The facts about the zone that contains a queried name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneFacts {
-    /// Its name.
+    /// The name of the zone.
     pub apex: String,
-    /// The directive that it is of.
+    /// The directive that serves the zone.
     pub directive: ConfigRef,
-    /// How it stands to the name.
+    /// The zone's state with respect to the queried name.
     pub state: ZoneState,
-    /// How it is signed, if it is signed here.
+    /// The signing state, if this server signs the zone.
     pub signing: Option<SigningFacts>,
-    /// Whether it has the name with its own name appended once more.
+    /// Whether the zone contains the queried name with the zone's name appended again, which
+    /// suggests a missing trailing dot.
     pub has_doubled_name: bool,
-    /// How many records it has.
+    /// The number of records in the zone.
     pub records: usize,
-    /// Why its file is not taken as it is now.
+    /// The error that prevents the current zone file from being loaded, if any.
     pub file_error: Option<String>,
 }
 
-/// How a zone is signed.
+/// The state of the online DNSSEC signing of a zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SigningFacts {
-    /// The tags of the keys that sign.
+    /// The key tags of the active keys.
     pub keys: Vec<u16>,
-    /// Whether its denials are compact.
+    /// Whether the zone uses compact denial of existence.
     pub is_compact: bool,
-    /// Why it cannot be signed now.
+    /// The reason why the zone currently cannot be signed, if any.
     pub error: Option<SigningError>,
 }
 
-/// Why a zone cannot be signed.
+/// The reason why a zone cannot be signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SigningError {
-    /// The times of all keys lie ahead, or behind.
+    /// Every key is either not yet active or no longer active.
     NoActiveKey {
         /// A clause that names one key and its state.
         cause: String,
         /// A sentence that says how to make that key sign.
         remedy: String,
     },
-    /// The clock is earlier than the build.
+    /// The system clock is earlier than the program's build date.
     Clock,
 }
 
-/// How a zone stands to a name in it.
+/// The state of a zone with respect to one name in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ZoneState {
-    /// It answers, and takes names of other directives.
+    /// The zone answers, and includes names from other directives.
     Open,
-    /// It was signed elsewhere, and takes no other names.
+    /// The zone was signed elsewhere, so it includes no names from other directives.
     Signed,
-    /// Other servers have the name, from this zone cut on.
+    /// The name is delegated to other servers at this zone cut.
     Delegated(String),
-    /// It was never read or transferred.
+    /// The zone was never loaded or transferred.
     NotLoaded,
-    /// No primary has confirmed it for too long.
+    /// The zone has expired, because no primary has confirmed it for too long.
     Expired,
 }
 
-/// What a client gets.
+/// The result that a client gets for an explained query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ClientResult {
-    /// Nothing at all.
+    /// No response.
     #[default]
     NoResponse,
     /// A response.
     Response {
-        /// Its code.
+        /// The response code.
         code: String,
-        /// The values of the records asked for.
+        /// The values of the records of the queried type.
         values: Vec<String>,
     },
-    /// What upstreams say.
+    /// The result depends on upstreams, which have not been queried.
     Upstreams,
 }
 
-/// What this server knows of a name.
+/// The kind of local data that this server has for a queried name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum LocalData {
-    /// Nothing.
+    /// The name is not local.
     #[default]
     Nothing,
-    /// What was asked for.
+    /// The name has records of the queried type.
     Records,
-    /// Records of these types, and none of the one asked for.
+    /// The name has records of these types, but none of the queried type.
     OtherTypes(Vec<String>),
-    /// That it is an alias of itself.
+    /// The name's CNAME chain loops.
     Loop,
 }
 
-/// Somebody who almost has a name.
+/// A source that almost provides a queried name, and the reason why it does not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NearMiss {
-    /// Who.
+    /// The container, file or other source.
     pub owner: RecordOwner,
-    /// Why not.
+    /// The reason why the source does not provide the name.
     pub why: NearMissReason,
 }
 
-/// Why somebody has a name almost, the likeliest reason first.
+/// The reason why a source does not provide a name that it mentions. The most likely reasons come
+/// first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NearMissReason {
-    /// The container does not run.
+    /// The container is not running.
     Stopped,
     /// The container is not healthy.
     Unhealthy,
     /// The name is in a label that is not read.
     WrongLabel {
-        /// The label.
+        /// The label that contains the name.
         label: String,
-        /// One that is.
+        /// The label to use instead.
         right: String,
     },
-    /// The name is in a label for publishers, which changes no answer here.
+    /// The name is in a label for publishers, which does not affect local answers.
     OnlyPublished {
-        /// A label that does.
+        /// The label that would also serve the name here.
         right: String,
     },
-    /// Something that is no name stands for it.
+    /// The label contains an invalid form of the name.
     BadName {
-        /// What stands there.
+        /// The invalid text.
         text: String,
     },
-    /// The name is in a rule for Traefik, and rules are not read.
+    /// The name is in a Traefik rule, but Traefik labels are not read.
     RuleNotRead {
-        /// Where `docker-cluster` is written.
+        /// The file and line of `docker-cluster`.
         written: String,
     },
     /// `only` does not select the container.
     NotSelected {
-        /// Where `docker-cluster` is written.
+        /// The file and line of `docker-cluster`.
         written: String,
-        /// The labels that `only` looks at.
+        /// The labels that `only` checks.
         labels: Vec<String>,
     },
-    /// The line cannot be read.
+    /// The line that contains the name cannot be parsed.
     BadLine {
-        /// Why not.
+        /// A clause that describes the error.
         error: String,
     },
     /// There is no address for the name.
     NoAddress,
-    /// The owner is known in another server block.
+    /// The source belongs to another server block.
     OtherBlock(ConfigRef),
-    /// Another reason, such as why an object of Kubernetes is left out.
+    /// Another reason, such as that for which a Kubernetes object is skipped.
     LeftOut {
-        /// The cause, in one word.
+        /// The identifier of the cause.
         cause: &'static str,
-        /// Why, as a clause.
+        /// A clause that gives the reason.
         why: String,
-        /// What can be done about it.
+        /// The suggested fix.
         remedy: &'static str,
     },
 }
 
-/// Somebody who had a name.
+/// A source that provided a name until recently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerOwner {
-    /// Who.
+    /// The container, file or other source.
     pub owner: RecordOwner,
-    /// How long ago.
+    /// The time since the name was removed.
     pub ago: Duration,
-    /// Whether the member of the cluster is away that the owner is at.
+    /// Whether the cluster member that hosts the source is unreachable.
     pub is_member_away: bool,
 }
 
-/// An answer of the cache.
+/// The facts about the cache entry that answers a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CacheEntryFacts {
-    /// For how many seconds it is kept; none if its time is up.
+    /// The remaining TTL in seconds; `None` if the entry has expired.
     pub remaining: Option<u32>,
-    /// Whether it is that no upstream answered.
+    /// Whether the entry records that no upstream answered.
     pub is_failure: bool,
 }
 
-/// An upstream.
+/// The address and health of an upstream that a query would be sent to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpstreamFacts {
     /// Address and port.
     pub address: String,
-    /// What it does instead of answering, if it fails.
+    /// A phrase such as "times out" if the upstream is failing.
     pub failure: Option<String>,
 }
 
-// === impl Suspicion ===
-
 impl NearMissReason {
-    /// Whether a container has the name where names are read. Then it was meant to have it.
+    /// Returns whether a container has the name in a label that is read, which shows that it was
+    /// meant to provide the name.
     pub fn is_in_read_label(&self) -> bool {
         matches!(
             self,
@@ -323,10 +325,8 @@ impl NearMissReason {
     }
 }
 
-// === impl KubernetesTrouble ===
-
 impl KubernetesFailure {
-    /// The cause, a sentence and a remedy.
+    /// Returns the cause, a sentence that describes it, and a remedy.
     pub(crate) fn describe(&self) -> (&'static str, String, String) {
         let Self {
             cluster,
@@ -348,10 +348,8 @@ impl KubernetesFailure {
     }
 }
 
-// === impl Told ===
-
 impl ConfigRef {
-    /// The name, and in brackets where it is written.
+    /// Formats the name, followed by its location in parentheses if known.
     pub(crate) fn phrase(&self) -> String {
         match &self.written {
             Some(written) => format!("{} ({written})", self.name),
@@ -360,10 +358,8 @@ impl ConfigRef {
     }
 }
 
-// === impl ZoneFacts ===
-
 impl ZoneFacts {
-    /// The zone within a sentence.
+    /// Formats the zone and its location for use in a sentence.
     pub(crate) fn phrase(&self) -> String {
         ConfigRef {
             name: format!("the zone {}", self.apex),
@@ -372,7 +368,7 @@ impl ZoneFacts {
         .phrase()
     }
 
-    /// What to do if it is not there.
+    /// Returns the remedy for a zone that is not loaded or has expired.
     pub(crate) fn remedy(&self) -> &'static str {
         match &*self.directive.name {
             "secondary" => {
@@ -383,10 +379,8 @@ impl ZoneFacts {
     }
 }
 
-// === impl ZoneState ===
-
 impl ZoneState {
-    /// What is wrong with a zone that is not there.
+    /// Returns a phrase such as "has expired" if the zone is unavailable.
     pub fn unavailable_reason(&self) -> Option<&'static str> {
         match self {
             Self::NotLoaded => Some("is not loaded"),

@@ -1,8 +1,8 @@
-//! What people are told about the server: the shapes of the API, and the sentences that
-//! the API, the command line and the page have in common.
+//! The user-facing descriptions of the server: the JSON types of the API, and the sentences shared
+//! by the API, the command line and the web pages.
 //!
-//! Everything here is a pure function of what it is given. [`judge()`] finds the cause of an
-//! answer among [`Facts`]; who gathers them is not known here.
+//! Everything here is a pure function of its arguments. [`diagnose()`] finds the cause of an answer
+//! in [`QueryFacts`], which the caller gathers.
 
 #![forbid(unsafe_code)]
 

@@ -1,33 +1,31 @@
-//! Long lists, a part at a time.
+//! Pagination of long lists.
 
 use serde::Deserialize;
 use serde::Serialize;
 
-/// A part of a list.
+/// One page of a list in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListPage<T> {
-    /// The items.
+    /// The items on this page.
     pub items: Vec<T>,
-    /// How many there are in all.
+    /// The number of items in the whole list.
     pub total: usize,
-    /// What to give as `after` to have the items that follow; none at the end.
+    /// The value of `after` that requests the next page; `None` on the last page.
     pub next: Option<String>,
 }
 
-/// Which part of a list is wanted.
+/// The position and size of a requested page of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PageRequest {
-    /// Only items behind the one with this key.
+    /// The key of the item after which the page starts; `None` for the first page.
     pub after: Option<String>,
-    /// How many items there are at most.
+    /// The maximum number of items on the page.
     pub limit: usize,
 }
 
-// === impl List ===
-
 impl<T> ListPage<T> {
-    /// The part of a whole list that is wanted. Each item has a `key` of its own. None if there
-    /// is no item with the one that the part begins behind.
+    /// Returns the `wanted` page of the list `all`, whose items each have a unique `key`. Returns
+    /// `None` if no item has the key `wanted.after`.
     pub fn paginate(all: Vec<T>, wanted: &PageRequest, key: impl Fn(&T) -> String) -> Option<Self> {
         let total = all.len();
         let first = match &wanted.after {

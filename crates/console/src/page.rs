@@ -1,4 +1,4 @@
-//! The page: templates that escape whatever they are given, and what is loaded beside them.
+//! The web pages of the console: templates that escape all input, and their static assets.
 
 mod view;
 
@@ -28,113 +28,107 @@ use view::link;
 pub use view::ChangeLine;
 pub use view::UpstreamLine;
 
-/// How the pages look.
+/// The style sheet of the console.
 pub const STYLE: &str = include_str!("../assets/style.css");
 
-/// What keeps an open page true.
+/// The script that keeps an open page up to date.
 pub const SCRIPT: &str = include_str!("../assets/live.js");
 
-/// What the API has at which path, for programs.
+/// The `OpenAPI` description of the API.
 pub const OPENAPI: &str = include_str!("../assets/openapi.json");
 
-/// The icon while all is well.
+/// The SVG icon for a healthy server.
 pub const HEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
                         fill=\"#0a5674\" d=\"M0-12 2-2 12 0 2 2 0 12-2 2-12 0-2-2z\"/></svg>";
 
-/// The icon while something is wrong.
+/// The SVG icon for a server with problems.
 pub const UNHEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
                           fill=\"#a8105f\" d=\"M0-12 2-2 12 0 2 2 0 12-2 2-12 0-2-2z\"/></svg>";
 
-/// What the first page shows beside the state.
+/// The data that the console's home page shows in addition to the server status.
 #[derive(Clone, Debug, Default)]
 pub struct HomePageData {
-    /// What became of questions, oldest first.
+    /// The samples for the query chart, oldest first.
     pub samples: Vec<ChartSample>,
-    /// A label that gives a container a name; none without an engine.
+    /// The label that gives a container a name; `None` without a Docker engine.
     pub label: Option<String>,
-    /// Names that came and went, newest first.
+    /// The chart markers for added and removed names, newest first.
     pub markers: Vec<ChartMarker>,
-    /// The same in words.
+    /// The recently added and removed names, as lines of text.
     pub changes: Vec<ChangeLine>,
-    /// Where names come from, and how many or what is wrong.
+    /// Each source of names, with its number of names or its error.
     pub sources: Vec<(String, String)>,
     /// The sum of the names of all sources, in which a name can count more than once.
     pub names_by_source: usize,
     /// Whether the sources include zones, whose names are not counted.
     pub has_zones: bool,
-    /// The upstreams.
+    /// The upstreams and their states.
     pub upstreams: Vec<UpstreamLine>,
-    /// The publishers, zone by zone.
+    /// The state of each publisher in each of its zones.
     pub publishing: Vec<PublisherZoneStatus>,
 }
 
-/// The first page.
+/// The template of the home page.
 #[derive(Template)]
 #[template(path = "home.html")]
 struct HomePage<'a> {
-    /// What all pages have.
     frame: PageLayout,
-    /// Whether all is well.
+    /// The headline with the server's state.
     headline: Headline,
-    /// The name in the question.
+    /// The name that prefills the query field.
     question: &'a str,
-    /// The label for a first name, if the headline asks for one.
+    /// The container label to suggest if there are no names yet.
     label: Option<&'a str>,
-    /// The chart.
+    /// The query chart as SVG.
     chart: String,
-    /// The same in figures.
+    /// The chart's legend with its numbers.
     figures: Vec<LegendEntry>,
-    /// Names that came and went.
+    /// The recently added and removed names.
     changes: &'a [ChangeLine],
-    /// Where names come from.
+    /// Each source of names, with its number of names or its error.
     places: &'a [(String, String)],
     /// The sentences below the list of sources.
     total: String,
-    /// The upstreams.
     upstreams: &'a [UpstreamLine],
-    /// The publishers, zone by zone.
     publishing: &'a [PublisherZoneStatus],
 }
 
-/// The page of an explanation.
+/// The template of the page that explains a query.
 #[derive(Template)]
 #[template(path = "explain.html")]
 struct ExplainPage<'a> {
-    /// What all pages have.
     frame: PageLayout,
-    /// The cause.
+    /// The headline with the cause of the answer.
     headline: Headline,
-    /// The name in the question.
+    /// The name that prefills the query field.
     question: &'a str,
-    /// What each directive says.
+    /// The result of each directive.
     steps: Vec<StepLine>,
-    /// What each publisher makes of the name.
+    /// The state of the name at each publisher.
     publications: &'a [PublicationItem],
-    /// What the client gets.
+    /// The lines of the answer that the client gets.
     answer: Vec<String>,
-    /// Where upstreams are asked; empty if they need not be.
+    /// The link that queries the upstreams; empty if that is not needed.
     resolve: String,
-    /// Other questions.
+    /// Related links, each with its target and text.
     links: Vec<(String, String)>,
-    /// The same in a terminal.
+    /// The equivalent `portolan explain` command.
     command: String,
 }
 
-/// The page of a list of records.
+/// The template of the page that lists records.
 #[derive(Template)]
 #[template(path = "records.html")]
 struct RecordsPage<'a> {
-    /// What all pages have.
     frame: PageLayout,
-    /// What was searched for.
+    /// The search text.
     question: &'a str,
-    /// The records.
     rows: Vec<RecordLine>,
-    /// Where the next ones are; empty at the end.
+    /// The link to the next page; empty on the last page.
     next: String,
 }
 
-/// The first page.
+/// Renders the home page as HTML.
 pub fn home_page(status: &ServerStatus, home: &HomePageData) -> String {
     let last = home.changes.iter().find(|change| change.came);
     render(&HomePage {
@@ -169,7 +163,7 @@ fn total(names: usize, home: &HomePageData) -> String {
     format!("{} in total{duplicates}{zones}.", count(names, "name"))
 }
 
-/// The page of an explanation.
+/// Renders the page that explains a query as HTML.
 pub fn explain_page(host: &str, explanation: &Explanation) -> String {
     let name = explanation.question.name.trim_end_matches('.');
     let rtype = &explanation.question.rtype;
@@ -245,7 +239,7 @@ pub fn explain_page(host: &str, explanation: &Explanation) -> String {
     })
 }
 
-/// The page of a list of records, of those with a text and of a type if there is one.
+/// Renders a page of records as HTML. `text` and `rtype` are the search filters, empty if unused.
 pub fn records_page(host: &str, list: &ListPage<RecordItem>, text: &str, rtype: &str) -> String {
     let headline = match (rtype, text) {
         ("", "") => count(list.total, "forward record"),
@@ -263,13 +257,12 @@ pub fn records_page(host: &str, list: &ListPage<RecordItem>, text: &str, rtype: 
     })
 }
 
-/// A page as text.
 fn render(page: &impl Template) -> String {
-    // Writing to a string does not fail, nor do these templates.
+    // Neither writing to a string nor these templates can fail.
     page.render().unwrap_or_default()
 }
 
-/// How many changes are told in words.
+/// The maximum number of recent changes listed on the home page.
 pub const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
-//! Parts of sentences.
+//! Helpers for building sentences.
 
 use crate::RecordItem;
 use crate::RecordOwner;
 
-/// A list as people say it: `a, b and c`.
+/// Joins items into an English list such as `a, b and c`.
 pub(crate) fn join_list(parts: &[String]) -> String {
     match parts {
         [] => String::new(),
@@ -12,7 +12,7 @@ pub(crate) fn join_list(parts: &[String]) -> String {
     }
 }
 
-/// The first few of many, and how many more there are.
+/// Joins the first `max` items into an English list that ends with the number of omitted ones.
 pub(crate) fn join_abridged(parts: &[String], max: usize) -> String {
     match parts.len().checked_sub(max) {
         None | Some(0) => join_list(parts),
@@ -32,7 +32,7 @@ pub fn count(count: usize, noun: &str) -> String {
     }
 }
 
-/// A text that begins a sentence. Paths stay as they are.
+/// Capitalizes the first character, for the start of a sentence. Paths are unaffected.
 pub(crate) fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
     match characters.next() {
@@ -41,15 +41,13 @@ pub(crate) fn capitalize(text: &str) -> String {
     }
 }
 
-/// The last part of a path.
+/// Returns the last component of a path.
 pub(crate) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-// === impl Row ===
-
 impl RecordItem {
-    /// Whether it is served, and why not.
+    /// Returns the record's state, followed by the reason if it is hidden.
     pub(crate) fn state_phrase(&self) -> String {
         let why = match self.reason.as_deref() {
             None => return self.state.clone(),
@@ -71,10 +69,8 @@ impl RecordItem {
     }
 }
 
-// === impl Owner ===
-
 impl RecordOwner {
-    /// The owner within a sentence.
+    /// Describes the owner, including its host, for use in a sentence.
     pub fn phrase(&self) -> String {
         let file = self.file.as_deref().unwrap_or_default();
         match (&*self.kind, self.line, &self.router) {
@@ -98,7 +94,7 @@ impl RecordOwner {
         }
     }
 
-    /// The owner without its place.
+    /// Describes the owner without the host of a container or service.
     pub(crate) fn short(&self) -> String {
         match &self.name {
             Some(name) if self.kind == "container" => format!("container {name}"),
@@ -107,7 +103,7 @@ impl RecordOwner {
         }
     }
 
-    /// The host that it is on.
+    /// Returns the owner's host name, or "this host".
     pub(crate) fn host_phrase(&self) -> &str {
         if self.here { "this host" } else { &self.host }
     }

@@ -1,4 +1,4 @@
-//! Pools: their shapes in the API, and their sentences.
+//! The API types for pools, and their descriptions.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,21 +6,22 @@ use crate::columns::table;
 use crate::phrase::join_abridged;
 use crate::shape::Explanation;
 
-/// A pool, or a container whose check fails.
+/// A pool, or a container whose health check fails, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolItem {
-    /// Its first name, or `container NAME`.
+    /// The pool's first name, or `container NAME`.
     pub name: String,
-    /// Whether it is a container. Then it has only the targets that are down, and no addresses.
+    /// Whether this is a container. A container lists only the targets that are down, and no
+    /// addresses.
     #[serde(default)]
     pub container: bool,
-    /// The addresses that it answers with.
+    /// The addresses that the pool currently answers with.
     pub addresses: Vec<String>,
     /// Whether no target is up.
     pub all_down: bool,
-    /// Its targets, as far as their addresses are known.
+    /// The targets whose addresses are known.
     pub targets: Vec<PoolTargetItem>,
-    /// The host names among its targets, except those that are switched off.
+    /// The host names among the targets, except those that are disabled.
     #[serde(default)]
     pub hosts: Vec<PoolHostItem>,
 }
@@ -32,34 +33,32 @@ pub struct PoolHostItem {
     pub name: String,
     /// The addresses of the last successful lookup.
     pub addresses: Vec<String>,
-    /// Why the latest lookup failed, if it did.
+    /// The error of the latest lookup, if it failed.
     pub error: Option<String>,
 }
 
-/// A target of a pool.
+/// One target of a pool and its health, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolTargetItem {
-    /// Its address.
+    /// The target's address.
     pub address: String,
-    /// Its tier, from 1.
+    /// The target's tier, starting at 1.
     pub tier: usize,
     /// `unknown`, `up`, `down` or `off`.
     pub state: String,
-    /// How many members see it up.
+    /// The number of cluster members that see the target as up.
     pub votes_up: usize,
-    /// How many see it down.
+    /// The number of cluster members that see the target as down.
     pub votes_down: usize,
-    /// Which check fails here, and why.
+    /// The check that fails on this host, and its error.
     pub cause: Option<String>,
 }
 
-/// Most targets that a sentence names.
+/// The maximum number of targets named in one sentence.
 const MAX_NAMED: usize = 3;
 
-// === impl PoolItem ===
-
 impl PoolItem {
-    /// Whether a target is down or cannot be resolved, or the pool has no address.
+    /// Returns whether a target is down or cannot be resolved, or the pool has no address.
     pub fn is_degraded(&self) -> bool {
         self.all_down
             || self.addresses.is_empty()
@@ -79,7 +78,8 @@ impl PoolItem {
         }
     }
 
-    /// Which targets are out and why, in a sentence; empty if none is.
+    /// Returns a sentence that lists the unavailable targets and the reasons; empty if there are
+    /// none.
     pub(crate) fn unavailable_targets(&self) -> String {
         let with = |state: &'static str| self.targets.iter().filter(move |it| it.state == state);
         let clauses = with("down").chain(with("off")).filter_map(
@@ -111,10 +111,8 @@ impl PoolItem {
     }
 }
 
-// === impl Explanation ===
-
 impl Explanation {
-    /// The same where a pool decides the addresses.
+    /// Adapts the explanation to a name whose addresses `pool` selects.
     pub fn for_pool(self, pool: &PoolItem) -> Self {
         let (name, unavailable) = (&pool.name, pool.unavailable_targets());
         let is_backup = pool
@@ -149,7 +147,8 @@ impl Explanation {
         }
     }
 
-    /// The same where the name points to a public address that is not known.
+    /// Adapts the explanation to a name that points to this host's public address, which is
+    /// unknown.
     pub fn without_public_address(self) -> Self {
         Self {
             cause: "no_public_address".to_owned(),
@@ -160,8 +159,8 @@ impl Explanation {
         }
     }
 
-    /// The same where some containers fail their checks. `is_elsewhere` says that only another
-    /// host knows why for one of them, `is_served` that they are answered all the same.
+    /// Adds that `containers` fail their health checks. `is_elsewhere` means that only another host
+    /// knows the reason for one of them, and `is_served` that their addresses are served anyway.
     pub fn with_failing(self, containers: &[String], is_elsewhere: bool, is_served: bool) -> Self {
         let served = if is_served {
             " No address passes its check, so all are served."
@@ -186,7 +185,7 @@ impl Explanation {
     }
 }
 
-/// Pools in columns, a line for each address.
+/// Formats pools as a table with one line per address.
 pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
     if pools.is_empty() {
         return vec!["No pools are configured.".to_owned()];

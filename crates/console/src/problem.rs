@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use portolan_problems::Severity;
 use serde::{Deserialize, Serialize};
 
-/// The most problems with one code that are listed.
+/// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;
 
-/// An entry of the problem registry.
+/// A current problem of the server, as listed in the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemItem {
-    /// The stable name of its kind.
+    /// The stable identifier of the problem's kind.
     pub code: String,
     /// `critical`, `warning`, `notice` or `info`.
     pub severity: String,
@@ -22,13 +22,11 @@ pub struct ProblemItem {
     pub title: String,
     /// The cause and the consequence.
     pub text: String,
-    /// How to fix it.
+    /// The suggested fix.
     pub remedy: String,
-    /// When it was raised, in UTC. Older servers may not say.
+    /// The time at which the problem was raised, in UTC. Older servers may omit it.
     pub since: Option<String>,
 }
-
-// === impl Problem ===
 
 impl ProblemItem {
     /// Keeps the first few problems of each code, so that one kind cannot bury the others.

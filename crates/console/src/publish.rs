@@ -1,76 +1,74 @@
-//! Whether other servers are told of a name, and why not.
+//! Describes whether a name is published to external DNS servers, and if not, why.
 
 use crate::PublicationItem;
 use crate::phrase::{capitalize, count};
 
-/// What a publisher makes of a name.
+/// The state of one name at one publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PublishState {
-    /// No label asks this publisher for it.
+    /// No container label requests the name from this publisher.
     Unwanted,
-    /// The same where names come from Kubernetes.
+    /// No Kubernetes annotation requests the name from this publisher.
     Unannotated,
-    /// A container asks for it in labels that cannot be used.
+    /// A container requests the name with invalid labels.
     Mislabeled {
-        /// The container or service, within a sentence.
+        /// The container or service, as a phrase.
         owner: String,
-        /// What is wrong.
+        /// The error in the labels.
         why: String,
     },
     /// The publisher has not processed this name yet.
     Pending,
-    /// The publisher only says what it would do.
+    /// The publisher is in dry-run mode and changes nothing.
     DryRun,
-    /// This member of the cluster publishes, and knows.
+    /// The named cluster member publishes instead of this one, and has the details.
     Elsewhere(String),
-    /// The other server has it.
+    /// The name is published on the external server.
     Published,
     /// The zone cannot be read or changed.
     Failing(PublishFailure),
-    /// It is left alone.
+    /// The publisher leaves the name unchanged.
     Skipped {
-        /// Why, in a word.
+        /// The identifier of the reason, such as `held`.
         state: String,
-        /// Why, in a clause.
+        /// A clause that gives the reason.
         why: String,
     },
 }
 
-/// Why a publisher cannot read or change a zone.
+/// The error that prevents a publisher from reading or changing a zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishFailure {
-    /// What has happened.
+    /// The error message.
     pub error: String,
-    /// What to do about it; may be empty.
+    /// The suggested fix; may be empty.
     pub hint: &'static str,
 }
 
-/// How a publisher does in one zone.
+/// The state of one publisher in one zone, as shown on the home page.
 #[derive(Clone, Debug, Default)]
 pub struct PublisherZoneStatus {
-    /// The publisher.
+    /// The name of the publisher.
     pub publisher: String,
-    /// The zone.
+    /// The name of the zone.
     pub zone: String,
-    /// Whether it only says what it would do.
+    /// Whether the publisher is in dry-run mode.
     pub is_dry_run: bool,
     /// The member of the cluster that publishes, if it is not this one.
     pub elsewhere: Option<String>,
-    /// What is wrong.
+    /// The current failure, if any.
     pub failure: Option<PublishFailure>,
-    /// How many names are wanted or left alone.
+    /// The number of names that are desired or skipped.
     pub names: usize,
-    /// How many of them are published.
+    /// The number of names that are published.
     pub published: usize,
 }
 
-/// What to do about names that are contested.
+/// The remedy for contested names.
 const CONTESTED_REMEDY: &str = "Give each server that publishes to this zone its own owner.";
 
-// === impl Fate ===
-
 impl PublishState {
-    /// The same in sentences, for a publisher and a name.
+    /// Describes the state of `name` at `publisher` in sentences.
     pub fn describe(&self, publisher: &str, name: &str) -> PublicationItem {
         let not = |why: &str| format!("{publisher} does not publish this name: {why}.");
         let (state, text, remedy) = match self {
@@ -137,10 +135,8 @@ impl PublishState {
     }
 }
 
-// === impl PublishFailure ===
-
 impl PublishFailure {
-    /// What to do.
+    /// Returns the hint as a sentence, or a generic remedy if there is none.
     pub(crate) fn remedy(&self) -> String {
         match self.hint {
             "" => "See the log of the DNS server that hosts the zone.".to_owned(),
@@ -149,10 +145,8 @@ impl PublishFailure {
     }
 }
 
-// === impl Publishing ===
-
 impl PublisherZoneStatus {
-    /// How it does, in a few words.
+    /// Returns the state in a few words.
     pub(crate) fn summary(&self) -> String {
         match self.failure {
             Some(_) => "failing".to_owned(),
@@ -163,7 +157,7 @@ impl PublisherZoneStatus {
     }
 }
 
-/// What to do about a name that is left alone, where its reason does not say that.
+/// Returns the remedy for a skipped name, unless its reason already includes one.
 fn remedy(publisher: &str, state: &str) -> Option<String> {
     Some(match state {
         "held" => format!("To allow the deletion, run portolan publish confirm {publisher}"),

@@ -1,4 +1,4 @@
-//! A page of a long list of records.
+//! Filtering and pagination of the list of records.
 
 use std::collections::BTreeMap;
 
@@ -7,47 +7,44 @@ use portolan_proto::Name;
 use crate::ListPage;
 use crate::RecordItem;
 
-/// Which records are wanted.
+/// The filter and page position for a listing of records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordFilter {
-    /// A part of the name, the value or the owner, in lower case.
+    /// Lower-case text that the name, value or owner must contain.
     pub text: Option<String>,
-    /// The type.
+    /// The record type to match.
     pub rtype: Option<String>,
-    /// The host of the owner.
+    /// The owner's host to match.
     pub host: Option<String>,
-    /// `served` or `hidden`.
+    /// The state to match: `served` or `hidden`.
     pub state: Option<String>,
-    /// Whether names of addresses are left out.
+    /// Whether reverse names are omitted.
     pub is_forward_only: bool,
-    /// Only names behind this one.
+    /// The name after which the page starts.
     pub after: Option<Name>,
-    /// How many names there are on a page.
+    /// The maximum number of names on a page.
     pub limit: usize,
 }
 
-/// The records of a page, gathered in one pass over all names in any order. Nothing else is
-/// kept meanwhile.
+/// Collects one page of records in a single pass over all names, in any order. It stores only that
+/// page.
 #[derive(Debug)]
 pub struct RecordPageBuilder<'f> {
-    /// Which are wanted.
     filter: &'f RecordFilter,
-    /// The key of the name that the page begins behind.
+    /// The sort key of the name after which the page starts.
     after: Option<Vec<u8>>,
-    /// The key of the name that is looked at; kept for its allocation.
+    /// A reusable buffer for the sort key of the current name.
     key: Vec<u8>,
-    /// The smallest names so far.
+    /// The rows of the smallest names so far, by sort key.
     page: BTreeMap<Vec<u8>, Vec<RecordItem>>,
-    /// How many rows there are in all.
+    /// The number of matching rows on all pages.
     total: usize,
-    /// Whether there are names behind the page.
+    /// Whether more names follow the page.
     has_more: bool,
 }
 
-// === impl Records ===
-
 impl<'f> RecordPageBuilder<'f> {
-    /// An empty page.
+    /// Starts an empty page for `filter`.
     pub fn new(filter: &'f RecordFilter) -> Self {
         let after = filter.after.as_ref().map(|name| {
             let mut key = Vec::new();
@@ -64,8 +61,8 @@ impl<'f> RecordPageBuilder<'f> {
         }
     }
 
-    /// Shows the page a name in wire form that has `count` wanted rows, which `rows` makes. A name
-    /// may come again with further rows.
+    /// Offers a name in wire form that has `count` matching rows. `rows` is called only if the name
+    /// belongs on the page. A name may be offered again with further rows.
     pub fn offer(&mut self, name: &[u8], count: usize, rows: impl FnOnce() -> Vec<RecordItem>) {
         if count == 0 {
             return;
@@ -92,7 +89,7 @@ impl<'f> RecordPageBuilder<'f> {
         }
     }
 
-    /// The page.
+    /// Returns the completed page.
     pub fn finish(self) -> ListPage<RecordItem> {
         let last = self
             .page
@@ -115,8 +112,8 @@ fn write_sort_key(name: &[u8], key: &mut Vec<u8>) {
     write_key(name, key);
 }
 
-/// Appends octets that sort as names do in canonical order (RFC 4034 §6.1): by the last
-/// label first. A zero ends a label, and so the smallest octets are written as two.
+/// Appends a key that sorts names in canonical order (RFC 4034 §6.1), last label first. A zero ends
+/// each label, so the octets 0 and 1 are escaped as two octets.
 fn write_key(name: &[u8], key: &mut Vec<u8>) {
     let Some((&length @ 1.., tail)) = name.split_first() else {
         return;
@@ -139,7 +136,6 @@ mod tests {
     use super::*;
     use crate::RecordOwner;
 
-    /// A row of a name.
     fn row(name: &str, value: &str) -> RecordItem {
         RecordItem {
             name: format!("{name}."),
@@ -153,7 +149,7 @@ mod tests {
         }
     }
 
-    /// All names of a list, page by page.
+    /// Returns the names of each page of a listing.
     fn pages(names: &[&str], filter: &RecordFilter) -> Vec<Vec<String>> {
         let (mut pages, mut filter) = (Vec::new(), filter.clone());
         loop {

@@ -1,32 +1,32 @@
-//! The shapes of the API. Fields are only ever added.
+//! The JSON types of the API. Fields are only ever added.
 
 use serde::Deserialize;
 use serde::Serialize;
 
-/// Why a name answers what it answers.
+/// The explanation of a query's answer, as returned by the API and `portolan explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// What was asked.
+    /// The query that is explained.
     pub question: ExplainedQuery,
-    /// Code of the response; none if there is no response, or nobody knows it yet.
+    /// The response code; `None` if there is no response or it is not known yet.
     pub rcode: Option<String>,
-    /// Records of the answer, as a zone file has them.
+    /// The answer records in zone file notation.
     pub records: Vec<String>,
-    /// Whether upstreams have to be asked first.
+    /// Whether the answer depends on upstreams that have not been queried.
     pub pending: bool,
-    /// Why, in one word.
+    /// The stable identifier of the cause.
     pub cause: String,
     /// The first sentence.
     pub title: String,
     /// The sentences that follow.
     pub text: String,
-    /// What can be done about it.
+    /// The suggested fix, if any.
     pub remedy: Option<String>,
-    /// What else came close.
+    /// Secondary causes and similar names.
     pub near: Vec<SecondaryCause>,
-    /// What each directive has to say.
+    /// The result of each directive.
     pub steps: Vec<ExplanationStep>,
-    /// What each publisher makes of the name.
+    /// The state of the name at each publisher.
     #[serde(default)]
     pub publications: Vec<PublicationItem>,
     /// The current problems that can affect the answer.
@@ -34,82 +34,82 @@ pub struct Explanation {
     pub problems: Vec<crate::ProblemItem>,
 }
 
-/// Whether a publisher tells another server of a name, and why not.
+/// The state of a name at one publisher, as described in an explanation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublicationItem {
-    /// The publisher.
+    /// The name of the publisher.
     pub publisher: String,
-    /// What becomes of the name, in a word.
+    /// The identifier of the state, such as `published`.
     pub state: String,
-    /// The same in a sentence.
+    /// A sentence that describes the state.
     pub text: String,
-    /// What can be done about it.
+    /// The suggested fix, if any.
     pub remedy: Option<String>,
 }
 
-/// A question.
+/// The query that an explanation is about.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExplainedQuery {
-    /// The name.
+    /// The queried name.
     pub name: String,
-    /// The type.
+    /// The queried type.
     #[serde(rename = "type")]
     pub rtype: String,
-    /// Who asks.
+    /// The simulated client address.
     pub client: String,
-    /// The listener that is asked.
+    /// The listener that receives the query.
     pub to: String,
 }
 
-/// Something that came close to being the cause.
+/// A secondary cause or a hint in an explanation, such as a similar name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecondaryCause {
-    /// What kind of cause it would be.
+    /// The stable identifier of the cause.
     pub cause: String,
-    /// What there is to say of it: a sentence, or a name that may have been meant.
+    /// A sentence that describes the cause, or the similar name.
     pub text: String,
-    /// What can be done about it.
+    /// The suggested fix, if any.
     pub remedy: Option<String>,
 }
 
-/// What one directive says to a question.
+/// The result of one directive in the explanation of a query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExplanationStep {
-    /// The directive.
+    /// The name of the directive.
     pub step: String,
     /// `answers`, `passes`, `decides`, `skipped` or `not_reached`.
     pub result: String,
-    /// What there is to say about that.
+    /// The description of the result.
     pub text: String,
-    /// Where the directive is written.
+    /// The file and line of the directive.
     pub written: Option<String>,
-    /// What it has of the name.
+    /// The directive's records for the name.
     pub rows: Vec<RecordItem>,
 }
 
-/// One record, and who says so.
+/// One record with its source and state, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordItem {
-    /// The name.
+    /// The record's name.
     pub name: String,
-    /// Its type.
+    /// The record type.
     #[serde(rename = "type")]
     pub rtype: String,
-    /// Its value.
+    /// The record's data in presentation format.
     pub value: String,
-    /// Its TTL in seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// The directive that has it.
+    /// The directive that provides the record.
     pub stage: String,
     /// `served` or `hidden`.
     pub state: String,
-    /// Why it is hidden.
+    /// The identifier of the reason why the record is hidden, if it is.
     pub reason: Option<String>,
-    /// Who says so.
+    /// The source of the record.
     pub owner: RecordOwner,
 }
 
-/// Who says something.
+/// The source of a record, such as a container, a line of a file or a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordOwner {
     /// `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone` or `config`.
@@ -117,64 +117,64 @@ pub struct RecordOwner {
     /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Beginning of its id.
+    /// The first characters of the source's ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// The file; of a zone, the place of its directive.
+    /// The path of the file, or for a zone the location of its directive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     /// The host that the container or file is on, or the cluster of the object.
     pub host: String,
-    /// Whether that is the host of this server.
+    /// Whether `host` is the host of this server.
     pub here: bool,
-    /// The label that says so.
+    /// The container label that defines the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// The line that says so.
+    /// The number of the line that defines the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
-    /// The router that says so.
+    /// The Traefik router that defines the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub router: Option<String>,
 }
 
-/// A name that came or went.
+/// The addition or removal of a name, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameChangeItem {
-    /// Rises with each change.
+    /// A number that increases with each change.
     pub id: u64,
-    /// When, in UTC.
+    /// The time of the change, in UTC.
     pub time: String,
     /// `came` or `went`.
     pub change: String,
-    /// The name.
+    /// The name that was added or removed.
     pub name: String,
-    /// Who says so, or did.
+    /// The source that provides or provided the name.
     pub owner: RecordOwner,
 }
 
-/// A server that queries are forwarded to.
+/// An upstream server and its health, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct UpstreamItem {
     /// Address and port.
     pub address: String,
-    /// How it is asked: `udp`, `tls` or `https`.
+    /// The protocol used to query it: `udp`, `tls` or `https`.
     pub via: String,
-    /// Where its `forward` directive is written, the first of several.
+    /// The file and line of the first `forward` directive that uses the upstream.
     pub written: Option<String>,
     /// `good`, `suspect`, `failing` or `down`.
     pub state: String,
-    /// Milliseconds that it takes to answer; none if it has not been asked.
+    /// The round-trip time in milliseconds; `None` if the upstream has not been queried.
     pub round_trip_ms: Option<f64>,
-    /// How many queries were sent to it.
+    /// The number of queries sent to the upstream.
     pub queries: u64,
-    /// How many queries and probes have failed.
+    /// The number of failed queries and probes.
     pub failures: u64,
-    /// What it did instead of answering, the last time that it did not.
+    /// A description of the most recent failure.
     pub last_failure: Option<String>,
 }
 
-/// Where names come from: an engine, a file, the configuration.
+/// A source of names, such as a Docker engine, a file or the configuration, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SourceItem {
     /// `docker`, `hosts`, `traefik`, `kubernetes`, `config` or `zone`.
@@ -183,10 +183,10 @@ pub struct SourceItem {
     pub name: String,
     /// `connected` or `away` for an engine, `read` for a file, `read` or `away` for a zone.
     pub state: String,
-    /// How many names it has.
+    /// The number of names that the source provides.
     pub names: usize,
-    /// Since when that is its state, in UTC, if that is known.
+    /// The time at which the source entered its state, in UTC, if known.
     pub since: Option<String>,
-    /// What is wrong with it.
+    /// The source's current error, if any.
     pub problem: Option<String>,
 }

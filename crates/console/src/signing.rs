@@ -1,4 +1,4 @@
-//! What there is to say of zones that are signed here.
+//! Explanations for zones that this server signs.
 
 use crate::ClientResult;
 use crate::QueryFacts;
@@ -8,10 +8,8 @@ use crate::ZoneFacts;
 use crate::ZoneState;
 use crate::phrase::join_list;
 
-// === impl Facts ===
-
 impl QueryFacts {
-    /// What `dnssec` does for the question.
+    /// Describes what the `dnssec` directive does for the query.
     pub fn signing_step(&self) -> String {
         let Some(zone) = &self.zone else {
             return "no zone answers, so nothing is signed".to_owned();
@@ -32,8 +30,8 @@ impl QueryFacts {
         }
     }
 
-    /// What differs for clients that ask for signatures, beyond getting them. The question that
-    /// is explained asks for none.
+    /// Returns a note if clients that request signatures get a different result. The explained
+    /// query itself requests none.
     pub fn dnssec_note(&self) -> Option<SecondaryCause> {
         let zone = self.zone.as_ref()?;
         if let Some((text, remedy)) = zone.describe_signing_error() {
@@ -54,10 +52,9 @@ impl QueryFacts {
     }
 }
 
-// === impl ZoneFacts ===
-
 impl ZoneFacts {
-    /// Why it cannot be signed, and what to do.
+    /// Returns a sentence on why the zone cannot be signed, and a remedy. Returns `None` if signing
+    /// works.
     pub(crate) fn describe_signing_error(&self) -> Option<(String, String)> {
         let (why, remedy) = match self.signing.as_ref()?.error.as_ref()? {
             SigningError::NoActiveKey { cause, remedy } => {

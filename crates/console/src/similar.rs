@@ -1,29 +1,27 @@
-//! Names that somebody may have meant.
+//! Suggestions of known names that are similar to a queried one.
 
-/// Most names that are told.
+/// The maximum number of suggestions.
 const MAX_NAMES: usize = 3;
 
-/// Edits that make one name of another, at most.
+/// The maximum edit distance of a likely typo.
 const MAX_EDITS: usize = 2;
 
-/// Octets of the longest name that is compared letter by letter. Long ones are made by
-/// programs, which do not misspell.
+/// The length in octets of the longest name that is checked for typos. Longer names are generated
+/// by programs, which do not misspell.
 const MAX_LENGTH: usize = 100;
 
-/// The names closest to one, gathered in one pass over all names. All are in lower case and
-/// without a final dot.
+/// A collector of the known names most similar to a queried name, filled in one pass over all
+/// names. Names are in lower case, without a trailing dot.
 #[derive(Debug)]
 pub struct SimilarNames<'n> {
-    /// The name that was asked for.
+    /// The queried name.
     name: &'n str,
-    /// The closest so far with their distances, best first.
+    /// The best matches so far with their distances, best first.
     similar: Vec<(usize, String)>,
 }
 
-// === impl CloseNames ===
-
 impl<'n> SimilarNames<'n> {
-    /// None yet.
+    /// Creates an empty collector for names similar to `name`.
     pub fn new(name: &'n str) -> Self {
         Self {
             name,
@@ -31,7 +29,7 @@ impl<'n> SimilarNames<'n> {
         }
     }
 
-    /// Looks at a name that is known.
+    /// Considers a known name as a suggestion.
     pub fn offer(&mut self, other: &str) {
         let first = first_label(self.name);
         let score = match typo_distance(self.name, other) {
@@ -45,8 +43,8 @@ impl<'n> SimilarNames<'n> {
         self.similar.truncate(MAX_NAMES);
     }
 
-    /// The names, best first: those that a slip of the finger makes, then those with the same
-    /// first label in another zone. Says of each whether it is of the first kind.
+    /// Returns the suggestions, best first: likely typos, then names with the same first label in
+    /// another zone. The flag is `true` for typos.
     pub fn finish(self) -> Vec<(String, bool)> {
         let similar = self.similar.into_iter();
         similar
@@ -55,8 +53,8 @@ impl<'n> SimilarNames<'n> {
     }
 }
 
-/// How many edits make one name of another, if they are few. Of a short label few are left
-/// after two: `tv` is not `pi`.
+/// Returns the edit distance between two names if it is small enough for a typo. Short first labels
+/// allow fewer edits, so that `tv` does not match `pi`.
 fn typo_distance(name: &str, other: &str) -> Option<usize> {
     let short = first_label(name).len().min(first_label(other).len());
     let max_edits = MAX_EDITS.min(short.saturating_sub(1));
@@ -69,8 +67,8 @@ fn typo_distance(name: &str, other: &str) -> Option<usize> {
         .last()
 }
 
-/// Whether so many edits make one text of another: a letter is left out, added, replaced, or
-/// swapped with the next. For two edits, trying them is much cheaper than the usual matrix.
+/// Returns whether at most `edits` deletions, insertions, substitutions or adjacent swaps turn one
+/// text into the other. For two edits, trying them is much cheaper than the usual matrix.
 fn is_within_edits(left: &[u8], right: &[u8], edits: usize) -> bool {
     if edits == 0 {
         return left == right;
@@ -90,7 +88,6 @@ fn is_within_edits(left: &[u8], right: &[u8], edits: usize) -> bool {
         }
 }
 
-/// The first label of a name.
 fn first_label(name: &str) -> &str {
     name.split('.').next().unwrap_or(name)
 }
@@ -99,7 +96,6 @@ fn first_label(name: &str) -> &str {
 mod tests {
     use super::*;
 
-    /// The closest of some names.
     fn similar_names<'n>(
         name: &str,
         known: impl IntoIterator<Item = &'n str>,
@@ -111,7 +107,7 @@ mod tests {
 
     #[test]
     fn edit_distance_matches_optimal_string_alignment() {
-        // All words of up to four letters out of three.
+        // All words of up to four letters from a three-letter alphabet.
         let mut words = vec![String::new()];
         for at in 0..40 {
             words.extend(['a', 'b', 'c'].map(|letter| format!("{}{letter}", words[at])));

@@ -1,6 +1,7 @@
-//! Why upstreams are not asked about a special-use name.
+//! Explains why special-use names are not forwarded.
 
-/// Where a name is special, whether a local network may have it, and what says so.
+/// The special-use zones, each with whether a local network may serve it and the RFC that reserves
+/// it.
 const ZONES: [(&str, bool, &str); 9] = [
     ("local", true, "RFC 6762"),
     ("home.arpa", true, "RFC 8375"),
@@ -13,7 +14,7 @@ const ZONES: [(&str, bool, &str); 9] = [
     ("ip6.arpa", true, "RFC 6303"),
 ];
 
-/// Why upstreams are not asked: a title and a text.
+/// Returns a title and a text that explain why `name` is not forwarded.
 pub(crate) fn reason(name: &str) -> (String, String) {
     let is_within = |zone: &str| {
         let above = name.strip_suffix(zone);

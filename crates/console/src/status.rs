@@ -6,13 +6,13 @@ use serde::Serialize;
 use crate::ProblemItem;
 use crate::phrase::{count, join_list};
 
-/// Whether all is well, and the figures that go with it. It is flat and has short texts, for
-/// widgets of other pages.
+/// The health and key statistics of the server. The structure is flat and its texts are short, to
+/// suit dashboard widgets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServerStatus {
     /// `healthy`, `degraded`, `starting` or `stopping`.
     pub state: String,
-    /// The worst problem, or that there is none.
+    /// The title of the worst problem, or a statement that there is none.
     pub title: String,
     /// The sentences that follow.
     pub text: String,
@@ -22,49 +22,49 @@ pub struct ServerStatus {
     pub problem_count: usize,
     /// Version of the server.
     pub version: String,
-    /// The host that it is on.
+    /// The name of the server's host.
     pub host: String,
-    /// For how many seconds it has run.
+    /// The uptime in seconds.
     pub uptime_s: u64,
-    /// Whether `/ready` says so.
+    /// Whether `/ready` reports the server as ready.
     pub ready: bool,
-    /// How many names are known here.
+    /// The number of local names.
     pub names: usize,
-    /// How many records sources assert.
+    /// The number of records that sources provide.
     pub rows: usize,
-    /// How many of them are not answered.
+    /// The number of records that are not served.
     pub hidden: usize,
-    /// `connected` or `away`; none without an engine.
+    /// `connected` or `away`; `None` without a Docker engine.
     pub docker: Option<String>,
-    /// Members of the cluster, this one included; none without a cluster.
+    /// The number of cluster members, including this one; `None` without a cluster.
     pub members: Option<usize>,
-    /// How many of them are away.
+    /// The number of unreachable cluster members.
     pub members_away: Option<usize>,
-    /// How many upstreams there are.
+    /// The number of upstreams.
     pub upstreams: usize,
-    /// How many of them do not answer.
+    /// The number of upstreams that do not answer.
     pub upstreams_down: usize,
-    /// Queries a second, over the last minute.
+    /// Queries per second over the last minute.
     pub queries_per_s: Option<f64>,
-    /// Of 100 queries, how many were about names that are known here.
+    /// The percentage of queries answered locally.
     pub known_pct: Option<f64>,
-    /// How many were answered from the cache.
+    /// The percentage of queries answered from the cache.
     pub cached_pct: Option<f64>,
-    /// How many upstreams answered.
+    /// The percentage of queries answered by upstreams.
     pub upstream_pct: Option<f64>,
-    /// How many failed.
+    /// The percentage of queries that failed.
     pub failed_pct: Option<f64>,
-    /// Milliseconds that 99 of 100 answers take at most.
+    /// The p99 latency in milliseconds.
     pub p99_ms: Option<f64>,
-    /// How many answers the caches have.
+    /// The number of entries in all caches.
     #[serde(default)]
     pub cache_entries: u64,
-    /// How many octets they take.
+    /// The size of all caches, in bytes.
     #[serde(default)]
     pub cache_bytes: u64,
-    /// Memory of the process, in octets.
+    /// The memory use of the process, in bytes.
     pub memory_bytes: Option<u64>,
-    /// When the configuration in effect was loaded, in UTC.
+    /// The time at which the active configuration was loaded, in UTC.
     pub loaded: Option<String>,
 }
 
@@ -95,7 +95,7 @@ pub struct StatusOverview {
     pub upstreams: usize,
     /// The number of upstreams that have never answered.
     pub unconfirmed_upstreams: usize,
-    /// Whether one of those was queried.
+    /// Whether an upstream that has never answered has been queried.
     pub has_unanswered_queries: bool,
     /// The label that gives a container a name, or `None` without an engine.
     pub label: Option<String>,
@@ -103,8 +103,6 @@ pub struct StatusOverview {
 
 /// The headline of a server that waits for its first name.
 pub(crate) const NO_NAMES: &str = "No names yet.";
-
-// === impl Status ===
 
 impl ServerStatus {
     /// Returns the problem that the title and the text describe, and the other problems.
@@ -143,8 +141,6 @@ impl ServerStatus {
         self.problems.iter().any(ProblemItem::is_malfunction)
     }
 }
-
-// === impl Overview ===
 
 impl StatusOverview {
     /// Returns a status with the state, the headline and the problems filled in.
@@ -197,7 +193,7 @@ impl StatusOverview {
         }
     }
 
-    /// Whether there are no names, and the server is not just a forwarder.
+    /// Returns whether there are no names although the server is not just a forwarder.
     fn lacks_names(&self) -> bool {
         self.names == 0
             && self.zones == 0
@@ -205,7 +201,8 @@ impl StatusOverview {
             && (self.label.is_some() || self.upstreams == 0)
     }
 
-    /// What there is when all is well.
+    /// Returns the summary of names, zones and upstreams that is shown when there is no major
+    /// problem.
     fn summary(&self) -> String {
         let counted = [
             (self.hosts, "host"),
@@ -231,7 +228,7 @@ impl StatusOverview {
         }
     }
 
-    /// What is known of upstreams of which none fails, behind a space.
+    /// Returns a sentence about the upstreams, with a leading space, assuming that none is failing.
     fn upstream_summary(&self) -> String {
         let (all, unconfirmed) = (self.upstreams, self.unconfirmed_upstreams);
         let lack = match (self.has_unanswered_queries, unconfirmed) {
@@ -257,7 +254,8 @@ impl StatusOverview {
 mod tests {
     use super::*;
 
-    /// A server with names, with upstreams that answer, and with a problem of each severity given.
+    /// Returns the overview of a server with names, working upstreams, and one problem for each of
+    /// `severities`.
     fn overview(severities: &[&str]) -> StatusOverview {
         let problems = severities.iter().map(|severity| ProblemItem {
             code: (*severity).to_owned(),

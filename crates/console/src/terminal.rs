@@ -1,4 +1,4 @@
-//! What is shown in a terminal. Whoever prints it escapes it.
+//! Plain-text output for terminals. The caller must escape it before printing.
 
 use crate::Explanation;
 use crate::ListPage;
@@ -6,14 +6,14 @@ use crate::RecordItem;
 use crate::ServerStatus;
 use crate::columns::table;
 
-/// The sentences of a cause or a state: a headline, what follows, what to do.
+/// Formats a title with its text as one line, and the remedy as another.
 fn sentences(title: &str, text: &str, remedy: Option<&str>) -> Vec<String> {
     let mut lines = vec![format!("{title} {text}").trim_end().to_owned()];
     lines.extend(remedy.map(|remedy| format!("What to do: {remedy}")));
     lines
 }
 
-/// An explanation, line by line.
+/// Formats an explanation as lines of text.
 pub fn show_explanation(explanation: &Explanation) -> Vec<String> {
     let mut lines = sentences(
         &explanation.title,
@@ -58,7 +58,7 @@ pub fn show_explanation(explanation: &Explanation) -> Vec<String> {
     lines
 }
 
-/// Records in columns.
+/// Formats records as a table, one line per row.
 pub fn show_records(list: &ListPage<RecordItem>) -> Vec<String> {
     let head = ["NAME", "TYPE", "VALUE", "TTL", "OWNER", "STATE"].map(str::to_owned);
     let rows = list.items.iter().map(|row| {
@@ -75,7 +75,7 @@ pub fn show_records(list: &ListPage<RecordItem>) -> Vec<String> {
     table(&rows)
 }
 
-/// The state of the server, line by line.
+/// Formats the server's status as lines of text.
 pub fn show_status(status: &ServerStatus) -> Vec<String> {
     let (worst, others) = status.split_headline();
     let remedy = worst.map(|problem| &*problem.remedy);

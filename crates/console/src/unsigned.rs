@@ -1,12 +1,11 @@
-//! Questions that have to be signed.
+//! The explanation for queries that `tsig` requires to be signed.
 
 use crate::Explanation;
 use crate::ExplanationStep;
 
-// === impl Explanation ===
-
 impl Explanation {
-    /// The same where `tsig` accepts only signed queries: whoever is behind it is not asked.
+    /// Adapts the explanation to a query that the `tsig` directive at `written` refuses as
+    /// unsigned. No later directive is reached.
     pub fn unsigned(self, written: &str) -> Self {
         let name = self.question.name.trim_end_matches('.');
         let tsig = ExplanationStep {

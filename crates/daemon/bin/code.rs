@@ -1,13 +1,14 @@
-//! Gives back the pages of code that only the start has needed.
+//! Releases the pages of code that only startup needed.
 //!
-//! The kernel maps code in groups of 16 pages, so a start leaves most of the program resident,
-//! although serving needs half as much. Pages that are given back stay in the page cache, where
-//! they are the first to be reclaimed. One that is needed again costs a minor fault.
-//! Breakpoints of a debugger that were set until then are lost.
+//! The kernel maps code in groups of 16 pages, so startup leaves most of the program resident,
+//! although serving needs half as much. Released pages stay in the page cache, where they are the
+//! first to be reclaimed. One that is needed again costs a minor fault. Debugger breakpoints that
+//! were set before the release are lost.
 
 use std::ops::Range;
 
-/// Unmaps the code of this program until it is run again. Without `/proc` it stays.
+/// Drops this program's code pages from memory until they are next executed. Does nothing without
+/// `/proc`.
 pub(crate) fn release() {
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
     let here = (release as fn()) as usize;
@@ -23,12 +24,13 @@ pub(crate) fn release() {
         unsafe_code,
         reason = "for other memory the advice discards what was written"
     )]
-    // SAFETY: the range is a mapping of a file that nobody writes to, so each page comes back as it
-    // was (madvise(2)). If the call fails, the pages stay.
+    // SAFETY: the range is a read-only mapping of a file, so each page is reloaded unchanged
+    // (madvise(2)). If the call fails, the pages stay.
     let _ = unsafe { libc::madvise(start, code.len(), libc::MADV_DONTNEED) };
 }
 
-/// The addresses in a line of `/proc/PID/maps`, if they are read-only code from a file.
+/// Returns the address range in a line of `/proc/PID/maps` if it is read-only code mapped from a
+/// file.
 fn file_backed_code_range(line: &str) -> Option<Range<usize>> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let [addresses, "r-xp", _offset, _device, inode, ..] = fields[..] else {

@@ -94,7 +94,7 @@ std::arch::global_asm!(
     long = const LONG,
 );
 
-/// Above so many octets a string instruction is worth its start.
+/// The length in octets above which a string instruction is worth its startup cost.
 const LONG: usize = 1024;
 
 #[cfg(test)]
@@ -102,7 +102,7 @@ mod tests {
     use super::LONG;
 
     unsafe extern "C" {
-        /// The function above, by the name that it has with any C library.
+        /// The assembly `memcpy`, under the name that it has with any C library.
         fn portolan_memcpy(to: *mut u8, from: *const u8, length: usize) -> *mut u8;
     }
 
@@ -111,13 +111,13 @@ mod tests {
         let before: Vec<u8> = (0..=250).cycle().take(3 * LONG).collect();
         for length in 0..LONG + 40 {
             for to in 0..17 {
-                // The near ones overlap, as they may for `memmove`.
+                // The small distances make the ranges overlap, as they may for `memmove`.
                 for from in [0, 1, 7, 16, 17, LONG + 41].map(|distance| to + distance) {
                     let (mut found, mut expected) = (before.clone(), before.clone());
                     expected.copy_within(from..from + length, to);
                     let start = found.as_mut_ptr();
                     let (target, source) = (start.wrapping_add(to), start.wrapping_add(from));
-                    // SAFETY: `copy_within` has checked both ranges, in a vector as long.
+                    // SAFETY: `copy_within` has checked both ranges on a vector of the same length.
                     assert_eq!(unsafe { portolan_memcpy(target, source, length) }, target);
                     assert!(found == expected, "{length} octets from {from} to {to}");
                 }

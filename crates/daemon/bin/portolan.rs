@@ -11,14 +11,12 @@ fn main() -> ExitCode {
     portolan_daemon::main(code::release)
 }
 
-/// Has the allocator return large pieces of memory as soon as they are free.
+/// Makes the allocator return large blocks to the operating system as soon as they are freed.
 ///
-/// That of glibc begins so, but with each such piece it takes larger ones to
-/// be worth keeping, up to 32 MiB: reading a hosts file of 100,000 names a few
-/// times left three times the memory that they take. And what it begins with,
-/// 128 KiB, is more than any response has: a burst of large ones left as much
-/// memory behind as it had taken at its peak. Other C libraries need not be
-/// told.
+/// glibc does so at first, but raises its threshold with each such block, up to 32 MiB: reading a
+/// hosts file of 100,000 names a few times left three times the memory that the names need. Its
+/// initial threshold of 128 KiB is also larger than any response, so a burst of large responses
+/// left its peak memory allocated. Other C libraries need no tuning.
 fn tune_allocator() {
     #[cfg(target_env = "gnu")]
     {
@@ -30,7 +28,7 @@ fn tune_allocator() {
     }
 }
 
-/// What is large, in octets: what no ordinary query takes, for such a piece
-/// costs two system calls (mallopt(3)).
+/// The allocation size, in bytes, from which glibc uses `mmap`. It is above what any ordinary query
+/// needs, because each such block costs two system calls (mallopt(3)).
 #[cfg(target_env = "gnu")]
 const MMAP_THRESHOLD: libc::c_int = 32 * 1024;

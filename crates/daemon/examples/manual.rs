@@ -1,4 +1,5 @@
-//! Writes the man pages and the completions of packages: `cargo run --example manual -- DIRECTORY`.
+//! Writes the man pages and shell completions for packages:
+//! `cargo run --example manual -- DIRECTORY`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -20,7 +21,7 @@ fn main() -> anyhow::Result<()> {
     fs::create_dir_all(&directory)?;
     clap_mangen::generate_to(Cli::definition(), &directory)?;
     for shell in Shell::value_variants() {
-        // As the shells look for them.
+        // These are the file names that each shell looks for.
         let name = match shell {
             Shell::Bash => "portolan",
             Shell::Zsh => "_portolan",

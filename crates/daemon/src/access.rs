@@ -1,4 +1,4 @@
-//! Who may read the pages and the API.
+//! Access control for the console and the API.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,32 +12,30 @@ use portolan_telemetry::admin::AccessPolicy;
 
 use crate::{addresses, pipeline, translate};
 
-/// Who may read, as the configuration in effect says. Clones are the same.
+/// The console's access rules from the active configuration. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConsoleAccess(Arc<ArcSwap<ConsoleAccessRules>>);
 
 /// The rules that decide who may read the console.
 #[derive(Debug, Default)]
 struct ConsoleAccessRules {
-    /// Clients that may.
+    /// The clients that may read the console.
     clients: AllowedClients,
     /// The `acl` rules of each server block. The console shows all names, so it is closed to
     /// clients that they restrict.
     acls: Vec<Arc<[AclRule]>>,
-    /// The ranges in `allow_from`, which may read in spite of those rules.
+    /// The ranges in `allow_from`, which may read the console regardless of `acls`.
     listed: Vec<ipnet::IpNet>,
     /// The configured addresses of the host, which a server in a container does not have itself.
     host_ips: Vec<IpAddr>,
-    /// Names that lead to this server, beside those that it answers.
+    /// Additional host names of this server, besides its local names.
     hosts: Vec<Name>,
-    /// What lets clients in from anywhere.
+    /// The token that grants access from any address.
     token: Option<config::ConsoleToken>,
 }
 
-// === impl AllowedReaders ===
-
 impl ConsoleAccess {
-    /// Obeys another configuration.
+    /// Replaces the rules with those of `config`.
     pub(crate) fn replace(&self, config: &ValidatedConfig, neighbors: NeighborNetworks) {
         let console = config.console.as_ref().map(|console| &console.value);
         let hosts = config.blocks.iter().flat_map(|block| {
@@ -63,7 +61,8 @@ impl ConsoleAccess {
         }));
     }
 
-    /// Returns the checks for the admin endpoints. `server` has the names that may lead to it.
+    /// Returns the access policy for the admin endpoints. The local names in `server` are accepted
+    /// as host names if they point to this host.
     pub(crate) fn policy(&self, server: &Arc<Server>) -> AccessPolicy {
         let (networks, names, token) = (self.clone(), self.clone(), self.clone());
         let (acls, server) = (self.clone(), Arc::clone(server));
@@ -82,8 +81,6 @@ impl ConsoleAccess {
     }
 }
 
-// === impl Rules ===
-
 impl ConsoleAccessRules {
     fn restricts(&self, client: IpAddr) -> bool {
         let client = client.to_canonical();
@@ -93,7 +90,7 @@ impl ConsoleAccessRules {
 
     /// Returns whether a name is configured for the console, or is local and points to this host.
     ///
-    /// Loopback addresses do not count, because block lists point distrusted names to them.
+    /// Loopback addresses are ignored, because block lists point distrusted names to them.
     fn is_own_host_name(&self, name: &Name, server: &Server) -> bool {
         if self.hosts.contains(name) {
             return true;

@@ -1,4 +1,4 @@
-//! The configuration in effect, as people are told of it.
+//! The active configuration, in the form that the console and the API inspect.
 
 mod problems;
 mod rewrites;
@@ -23,7 +23,7 @@ use crate::change_log::now;
 use crate::source::{EngineHandle, SourceInfo, SourceInspector};
 use crate::translate;
 
-/// The configuration in effect. Clones are the same.
+/// A shared handle to the active configuration, which each reload replaces.
 #[derive(Clone, Default)]
 pub(crate) struct ActiveConfig {
     layout: Arc<ArcSwap<ConfigLayout>>,
@@ -31,65 +31,61 @@ pub(crate) struct ActiveConfig {
     replaced: Arc<Notify>,
 }
 
-/// What is at work.
+/// A snapshot of the active configuration's server blocks and sources, for the console and the API.
 #[derive(Default)]
 pub(crate) struct ConfigLayout {
-    /// The server blocks.
     pub(crate) blocks: Vec<ActiveBlock>,
     /// The sources of names.
     pub(crate) sources: Vec<SourceInfo>,
-    /// When it was loaded.
+    /// The time at which the configuration was loaded.
     pub(crate) loaded: Option<SystemTime>,
-    /// What the host is called.
+    /// The name under which the host is displayed.
     pub(crate) host: String,
 }
 
-/// A server block.
+/// A server block of the active configuration, with the details and configuration locations that
+/// the console shows.
 pub(crate) struct ActiveBlock {
-    /// What answers its queries, for each listener.
+    /// The running instance of the block for each listener.
     instances: Vec<Arc<RuntimeBlock>>,
-    /// Its rules that change the query name.
+    /// The `rewrite` rules that change the query name.
     rewrites: Option<NameRewrites>,
-    /// Names in its configuration at or below which queries may take another path than above.
+    /// The names in the block's configuration at or below which queries may take a different path.
     boundaries: BTreeSet<Name>,
-    /// Its parts that no query reaches.
+    /// The problems for the parts of the block that no query reaches.
     problems: Vec<Problem>,
-    /// Its first zone.
+    /// The block's first zone.
     pub(crate) zone: Name,
-    /// The zones of all its keys.
+    /// The zones of all keys of the block.
     key_zones: Vec<Name>,
-    /// Whether it publishes names to other servers.
+    /// Whether the block publishes names to other servers.
     pub(crate) publishes: bool,
-    /// Whether it shares the names of containers with a cluster.
+    /// Whether the block shares container names with a cluster.
     pub(crate) shares: bool,
-    /// Where it is written.
+    /// The file and line of the block.
     pub(crate) written: String,
-    /// Its directives that queries meet, in order, and where each is written.
+    /// The directives that queries pass through, in order, each with its file and line.
     pub(crate) stages: Vec<(&'static str, String)>,
-    /// Its layers, in the order in which they are asked.
+    /// The local layers, in lookup order.
     pub(crate) layers: Vec<LocalLayer>,
-    /// Its zones.
     pub(crate) zones: ActiveZones,
-    /// Directive, apex and place of the zones that the configuration names.
+    /// The directive, apex and location of each zone that the configuration names.
     zone_locations: Vec<(&'static str, Name, String)>,
-    /// First name and place of its pools.
+    /// The first name and the location of each pool.
     pool_locations: Vec<(Name, String)>,
-    /// Its upstreams.
     pub(crate) resolver: Option<Resolver>,
-    /// Which questions have to be signed, and within which zones.
+    /// The zones and query types for which `tsig` requires a signature.
     signed: Option<(Vec<Name>, TsigRequirement<Rtype>)>,
-    /// An address of the host, if the block has one.
+    /// A configured address of the host, if the block has one.
     address: Option<String>,
 }
 
-// === impl AtWork ===
-
 impl ActiveConfig {
-    /// Another configuration is in effect.
+    /// Records a newly applied configuration, and updates the problems for its unreachable parts.
     pub(crate) fn replace(&self, blocks: Vec<ActiveBlock>, sources: Vec<SourceInfo>) {
         let address = blocks.iter().find_map(|block| block.address.clone());
         let name = translate::host_name();
-        // The name of a container is its id, which tells people nothing.
+        // In a container the host name is the container's ID, which means nothing to users.
         let is_id = name.len() == 12 && name.bytes().all(|octet| octet.is_ascii_hexdigit());
         let host = address.filter(|_| is_id).unwrap_or(name);
         let problems = blocks.iter().flat_map(|block| &block.problems);
@@ -108,29 +104,26 @@ impl ActiveConfig {
         Arc::clone(&self.replaced)
     }
 
-    /// What is at work.
     pub(crate) fn load(&self) -> Guard<Arc<ConfigLayout>> {
         self.layout.load()
     }
 }
 
-// === impl Layout ===
-
 impl ConfigLayout {
-    /// The server block that answers.
+    /// Returns the configured block that the running `instance` belongs to.
     pub(crate) fn block(&self, instance: &Arc<RuntimeBlock>) -> Option<&ActiveBlock> {
         let is_match =
             |block: &&ActiveBlock| block.instances.iter().any(|it| Arc::ptr_eq(it, instance));
         self.blocks.iter().find(is_match)
     }
 
-    /// The directive that a layer is of.
+    /// Returns the directive that a layer belongs to, or an empty string if it is unknown.
     pub(crate) fn plugin(&self, layer: LayerId) -> &'static str {
         let source = self.sources.iter().find(|source| source.owns_layer(layer));
         source.map_or("", |source| source.plugin)
     }
 
-    /// For how long a container is still heard that has lost its process.
+    /// Returns the remaining time for which the records of the stopped container `id` are served.
     pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
         for engine in self.engines() {
             let left = timeout(ENGINE_REPLY_TIMEOUT, engine.explainer.lingers(id)).await;
@@ -141,7 +134,7 @@ impl ConfigLayout {
         None
     }
 
-    /// The files of Traefik's that cannot be parsed.
+    /// Returns the Traefik files that cannot be parsed.
     pub(crate) fn broken_files(&self) -> BTreeSet<Arc<str>> {
         let mut files = BTreeSet::new();
         for source in &self.sources {
@@ -152,23 +145,23 @@ impl ConfigLayout {
         files
     }
 
-    /// Whether names come from an engine.
+    /// Returns whether any names come from a Docker engine.
     pub(crate) fn has_docker(&self) -> bool {
         self.engines().next().is_some()
     }
 
-    /// A label that gives a container a name.
+    /// Returns the label that gives a container a name, or `None` without a Docker engine.
     pub(crate) fn label(&self) -> Option<String> {
         self.engines().next()?.explainer.label().map(str::to_owned)
     }
 
-    /// The engines that names come from.
+    /// Iterates over the Docker engines of all sources.
     pub(crate) fn engines(&self) -> impl Iterator<Item = &EngineHandle> {
         let sources = self.sources.iter();
         sources.flat_map(|source| engines(&source.inspector))
     }
 
-    /// Since when an engine has been away that names of a block come from.
+    /// Returns the time at which a Docker engine of `block` became unreachable, if one is.
     pub(crate) fn docker_unreachable_since(&self, block: &ActiveBlock) -> Option<SystemTime> {
         let sources = self.sources.iter().filter(|it| block.has_layer(it.layer));
         let mut engines = sources.flat_map(|source| engines(&source.inspector));
@@ -176,7 +169,7 @@ impl ConfigLayout {
     }
 }
 
-/// The engines that are asked.
+/// Returns the Docker engines of a source; empty for other kinds of source.
 fn engines(inspector: &SourceInspector) -> &[EngineHandle] {
     match inspector {
         SourceInspector::Engines(engines) => engines,
@@ -184,16 +177,14 @@ fn engines(inspector: &SourceInspector) -> &[EngineHandle] {
     }
 }
 
-/// How long people wait for a word of the task that follows an engine.
+/// The maximum time to wait for a reply from the task that watches a Docker engine.
 const ENGINE_REPLY_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A label in wire form that no source is expected to use.
 const UNUSED_LABEL: &[u8] = b"\x0f_portolan-probe";
 
-// === impl BlockAtWork ===
-
 impl ActiveBlock {
-    /// A server block with these layers.
+    /// Collects the details of a configured server block and its running instances.
     pub(crate) fn new(
         block: &ServerBlock,
         layers: &[LocalLayer],
@@ -300,25 +291,25 @@ impl ActiveBlock {
         samples
     }
 
-    /// Whether a question has to be signed.
+    /// Returns whether `tsig` requires a query for this name and type to be signed.
     pub(crate) fn requires_signature(&self, qname: &Name, qtype: Rtype) -> bool {
         self.signed.as_ref().is_some_and(|(zones, types)| {
             zones.iter().any(|zone| qname.is_within(zone)) && types.applies_to(&qtype)
         })
     }
 
-    /// Whether a layer is one of its own.
+    /// Returns whether `layer` belongs to this block.
     pub(crate) fn has_layer(&self, layer: LayerId) -> bool {
         self.layers.iter().any(|it| it.layer == layer)
     }
 
-    /// Where a `forward` directive is written, by its number.
+    /// Returns the location of the block's `forward` directive with this index.
     pub(crate) fn stanza_location(&self, number: usize) -> Option<String> {
         let stanzas = self.stages.iter().filter(|(name, _)| *name == "forward");
         stanzas.map(|(_, written)| written.clone()).nth(number)
     }
 
-    /// Where the directive of a zone is written.
+    /// Returns the location of the directive that defines a zone.
     pub(crate) fn zone_location(&self, zone: &ActiveZone) -> Option<String> {
         let mut locations = self.zone_locations.iter();
         match locations.find(|(plugin, apex, _)| *plugin == zone.plugin && *apex == zone.apex) {
@@ -327,21 +318,21 @@ impl ActiveBlock {
         }
     }
 
-    /// Where a pool is written, by its first name without the final dot.
+    /// Returns the location of a pool, given its first name without the trailing dot.
     pub(crate) fn pool_location(&self, pool: &str) -> Option<String> {
         let mut locations = self.pool_locations.iter();
         let found = locations.find(|(name, _)| name.to_string().trim_end_matches('.') == pool);
         found.map(|(_, written)| written.clone())
     }
 
-    /// Where a directive is written, the first of several.
+    /// Returns the location of the first directive with this name.
     pub(crate) fn directive_location(&self, directive: &str) -> Option<String> {
         let found = self.stages.iter().find(|(name, _)| *name == directive);
         found.map(|(_, written)| written.clone())
     }
 }
 
-/// Directive, apex and place of the zones that a block names.
+/// Returns the directive, apex and location of each zone that a block names.
 fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
     let files = block
         .file
@@ -369,7 +360,7 @@ fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
     locations
 }
 
-/// A place in the configuration as people say it: the name of the file, and the line.
+/// Formats a position in the configuration as `file:line`, without the directory.
 fn format_location(position: &SourcePosition) -> String {
     let file = position.file.rsplit('/').next().unwrap_or(&position.file);
     format!("{file}:{}", position.line)

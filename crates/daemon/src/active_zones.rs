@@ -1,4 +1,4 @@
-//! The zones of a server block, as people are told of them.
+//! A read-only view of a server block's zones, for the console.
 
 use std::sync::Arc;
 
@@ -7,33 +7,31 @@ use portolan_server::ServedZones;
 use portolan_zone::{Unavailable, Zone, ZoneMap};
 use tokio::sync::watch;
 
-/// The zones of a server block.
+/// A read-only view of the current zones of a server block.
 #[derive(Clone, Default)]
 pub(crate) struct ActiveZones {
-    /// What queries see.
+    /// The merged zones that queries are answered from.
     pub(crate) served: ServedZones,
-    /// What each directive hands in. The first that has a zone counts.
+    /// The zones of each directive, by its name. If several provide the same zone, the first one
+    /// wins.
     pub(crate) directive_zones: Vec<(&'static str, watch::Receiver<ZoneMap>)>,
 }
 
-/// One zone.
+/// A snapshot of one served zone and the directive that provides it.
 pub(crate) struct ActiveZone {
-    /// Its name.
     pub(crate) apex: Name,
-    /// The directive that it is of.
+    /// The name of the directive that provides the zone.
     pub(crate) plugin: &'static str,
-    /// Its records with the names of other directives, or why there are none.
+    /// The zone with the local names merged in, or the reason why it is unavailable.
     pub(crate) content: Result<Arc<Zone>, Unavailable>,
-    /// Its records as its directive has them.
+    /// The zone as its directive provides it.
     pub(crate) own: Option<Arc<Zone>>,
-    /// Why its file is not taken as it is now.
+    /// The error that keeps the current version of the zone file from loading.
     pub(crate) error: Option<String>,
 }
 
-// === impl ZonesAtWork ===
-
 impl ActiveZones {
-    /// All of them.
+    /// Returns a snapshot of every zone.
     pub(crate) fn all(&self) -> Vec<ActiveZone> {
         self.served
             .current()
@@ -42,7 +40,7 @@ impl ActiveZones {
             .collect()
     }
 
-    /// The zone that a name is in.
+    /// Returns the closest zone that contains `name`.
     pub(crate) fn enclosing(&self, name: &Name) -> Option<ActiveZone> {
         if self.directive_zones.is_empty() {
             return None;
@@ -68,7 +66,7 @@ impl ActiveZones {
     }
 }
 
-/// Whether a directive has zones.
+/// Returns whether the named directive provides zones.
 pub(crate) fn has_zones(directive: &str) -> bool {
     matches!(
         directive,

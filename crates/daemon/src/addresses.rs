@@ -1,4 +1,4 @@
-//! Where `bind` says to listen: interfaces to addresses.
+//! Resolves the addresses and interfaces of `bind` directives to listen addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -28,9 +28,9 @@ pub(crate) fn listeners(
     listeners_among(bind, scheme, port, &interfaces)
 }
 
-/// The listeners of a server block on `port`: all addresses of the host
-/// without a `bind`, else those it names among `interfaces`, each with the first
-/// `bind` that names it. There are none while its interfaces have no addresses.
+/// Returns the listen addresses of a server block on `port`, each with the location of the first
+/// `bind` that names it. Without `bind`, that is the wildcard address. The result is empty while
+/// the named interfaces have no addresses, and an error if `except` removes them all.
 pub(crate) fn listeners_among(
     bind: &[Located<Bind>],
     scheme: Scheme,
@@ -84,7 +84,7 @@ pub(crate) fn listeners_among(
     }
 }
 
-/// A zone at a port, as the key of a server block has it.
+/// Formats a zone and port as the key of a server block.
 pub(crate) fn key(scheme: &str, zone: &Name, port: u16) -> String {
     match scheme {
         "dns" => format!("{zone}:{port}"),
@@ -92,12 +92,11 @@ pub(crate) fn key(scheme: &str, zone: &Name, port: u16) -> String {
     }
 }
 
-/// Where a `bind` stands.
 fn bind_location(directive: &Located<Bind>) -> ConfigLocation {
     ConfigLocation::directive("bind", directive)
 }
 
-/// The addresses that one word of `bind` stands for.
+/// Returns the listen addresses for one argument of `bind`.
 fn resolve(target: &BindTarget, interfaces: &[HostInterfaceAddress], port: u16) -> Vec<ListenAddr> {
     let listen = |ip: IpAddr, scope: u32| ListenAddr {
         ip: Some(ip),
@@ -130,7 +129,7 @@ pub(crate) fn interface_index(name: &str) -> Option<u32> {
     if_nametoindex(name).ok().or_else(|| name.parse().ok())
 }
 
-/// Every address of every interface.
+/// Returns every address of every network interface.
 pub(crate) fn interfaces() -> anyhow::Result<Vec<HostInterfaceAddress>> {
     let all = getifaddrs().context("cannot list the interfaces of this host")?;
     let own = |interface: InterfaceAddress| {
@@ -150,19 +149,19 @@ pub(crate) fn interfaces() -> anyhow::Result<Vec<HostInterfaceAddress>> {
     Ok(all.filter_map(own).collect())
 }
 
-/// The IP address in an address of any kind.
+/// Returns the IP address in a socket address, or `None` for other address families.
 fn ip(address: &SockaddrStorage) -> Option<IpAddr> {
     let v4 = address.as_sockaddr_in().map(|v4| IpAddr::from(v4.ip()));
     let v6 = address.as_sockaddr_in6().map(|v6| IpAddr::from(v6.ip()));
     v4.or(v6)
 }
 
-/// Whether an address is meaningful only on its own link.
+/// Returns whether `ip` is an IPv6 link-local address.
 pub(crate) fn is_link_local(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V6(v6) if v6.is_unicast_link_local())
 }
 
-/// The address that the data of an A or AAAA record is.
+/// Parses A or AAAA RDATA into an address.
 pub(crate) fn from_rdata(rdata: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(rdata).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
@@ -207,7 +206,7 @@ mod tests {
         assert!(all.is_empty(), "{all:?}");
     }
 
-    /// A `bind` with one interface, and those it leaves out.
+    /// Returns a `bind` directive for one interface, with the interfaces in `except` excluded.
     fn bind(name: &str, except: &[&str]) -> Located<Bind> {
         let interface = |name: &&str| BindTarget::Interface((*name).to_owned());
         let bind = Bind {

@@ -1,4 +1,4 @@
-//! Asking the admin endpoints of a running server, for the commands that do:
+//! A minimal HTTP client for the admin endpoints of a running server. It is built in so that
 //! container health checks work in images without a shell.
 
 mod socket;
@@ -13,42 +13,40 @@ use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
 use crate::cli::ServerOptions;
 use crate::load::ConfigOrigin;
 
-/// How long each step may take.
+/// The timeout for each connect, read and write.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where a server is asked whose configuration does not say.
+/// The admin address to use if the configuration specifies none.
 const DEFAULT_ADDRESS: &str = ":8080";
 
-/// Most octets of an answer that are read.
+/// The maximum size of a response, in bytes.
 const MAX_RESPONSE_SIZE: u64 = 1 << 20;
 
-/// How long the answer to a question of people may take: longer than upstreams.
+/// The read timeout for interactive commands, which is longer than a query to upstreams can take.
 const COMMAND_READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Where a running server is asked by people.
+/// The address at which commands reach the admin API of a running server.
 #[derive(Debug)]
 pub(crate) enum AdminTarget {
-    /// At a socket of this host, by its name.
+    /// An abstract Unix socket on this host, by name.
     Socket(String),
-    /// At a port.
+    /// A TCP endpoint.
     Port {
-        /// Its address.
+        /// The host and port.
         address: String,
-        /// What to add to the error if nobody is there.
+        /// Text to append to the error if the connection fails.
         hint: String,
     },
 }
 
-/// There is no server to be asked.
+/// The error for a failed connection to a running server's admin endpoint.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct UnreachableError(String);
 
-// === impl Server ===
-
 impl AdminTarget {
-    /// The server that is meant: the one `at` an address, or `PORTOLAN_AT`; else the one of
-    /// this host; else the one that the configuration tells of.
+    /// Selects the server to contact: the one given by `at` or `PORTOLAN_AT`, otherwise the one
+    /// running on this host, otherwise the health endpoint in the configuration.
     pub(crate) fn find(options: &ServerOptions, at: Option<&str>) -> anyhow::Result<Self> {
         if let Some(named) = Self::named(at) {
             return Ok(named);
@@ -62,7 +60,7 @@ impl AdminTarget {
         })
     }
 
-    /// The server `at` an address, or at `PORTOLAN_AT`.
+    /// Returns the server given by `at` or by `PORTOLAN_AT`, if any.
     pub(crate) fn named(at: Option<&str>) -> Option<Self> {
         let variable = std::env::var("PORTOLAN_AT").ok();
         let variable = variable.filter(|value| !value.is_empty());
@@ -76,12 +74,12 @@ impl AdminTarget {
         })
     }
 
-    /// What it says at a path.
+    /// Sends a GET request for `path` and returns the response body.
     pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
         self.request(RouteMethod::Get, path)
     }
 
-    /// What it says to a request.
+    /// Sends a request and returns the response body.
     pub(crate) fn request(&self, method: RouteMethod, path: &str) -> anyhow::Result<String> {
         match self {
             Self::Socket(name) => {
@@ -104,8 +102,8 @@ impl AdminTarget {
     }
 }
 
-/// Asks a running server for `path` with `method` and gives the body: at `address`, else at
-/// the health endpoint of the configuration. `:8080` means this host.
+/// Sends a request to a running server and returns the response body. It goes to `address`, or by
+/// default to the configuration's health endpoint. An address such as `:8080` means this host.
 pub(crate) fn send_request(
     options: &ServerOptions,
     address: Option<&str>,
@@ -123,8 +121,9 @@ pub(crate) fn send_request(
     request_over_tcp(stream, socket, method, path)
 }
 
-/// As [`ask`]. If no address is given and nobody is at the health endpoint, asks the socket of
-/// the configuration's port. Never that of another server, for a request may change something.
+/// Like [`send_request`], but if no address is given and the health endpoint is unreachable, falls
+/// back to the Unix socket for the configuration's port. It never uses another server's socket,
+/// because a request may change state.
 pub(crate) fn send_request_with_fallback(
     options: &ServerOptions,
     address: Option<&str>,
@@ -159,14 +158,15 @@ fn unreachable(error: &anyhow::Error, hint: &str) -> UnreachableError {
     UnreachableError(format!("{summary}{error:#}{hint}"))
 }
 
-/// The port of the first server block of the configuration.
+/// Returns the port of the configuration's first server block.
 fn first_port(options: &ServerOptions) -> Option<u16> {
     let loaded = ConfigOrigin::find(options).ok()?.load(options.port).ok()?;
     let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
     keys.next().map(|key| key.value.port)
 }
 
-/// The health endpoint of the configuration, and what to add to the error if nobody is there.
+/// Returns the configuration's health endpoint, and a hint to append to the error if it is
+/// unreachable.
 fn configured_endpoint(options: &ServerOptions) -> (String, String) {
     let named = options.conf.as_ref().or(options.config.as_ref());
     let remedy = match named {
@@ -182,7 +182,8 @@ fn configured_endpoint(options: &ServerOptions) -> (String, String) {
     (address, hint)
 }
 
-/// The health endpoint that a configuration has, if any, and what to call the one that is asked.
+/// Returns the configuration's health endpoint, if any, and a phrase that says where the address in
+/// use comes from.
 fn health_endpoint(origin: &ConfigOrigin, port: Option<u16>) -> (Option<String>, String) {
     let Ok(loaded) = origin.load(port) else {
         let source = format!("the default, because {origin} cannot be used");
@@ -201,7 +202,7 @@ fn health_endpoint(origin: &ConfigOrigin, port: Option<u16>) -> (Option<String>,
     }
 }
 
-/// Connects to `address`: the first of its addresses that accepts a connection has the say.
+/// Connects to the first socket address of `address` that accepts a connection.
 fn connect(address: &str) -> anyhow::Result<(TcpStream, SocketAddr)> {
     let mut last = None;
     for socket in targets(address)? {
@@ -216,9 +217,9 @@ fn connect(address: &str) -> anyhow::Result<(TcpStream, SocketAddr)> {
     Err(last.unwrap_or_else(|| anyhow::anyhow!("{address} has no address")))
 }
 
-/// Where a server that listens on `address` is reached from its own host.
-/// Nothing is looked up where the address is every address: the one to look it
-/// up may be the server itself.
+/// Returns the socket addresses at which a server listening on `address` is reached from its own
+/// host. A wildcard address needs no name lookup, which matters because the resolver may be this
+/// very server.
 fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     let found = || {
         let found = address.to_socket_addrs();
@@ -241,7 +242,7 @@ fn targets(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
     })
 }
 
-/// Asks over a connection to a port.
+/// Sends a request over an open TCP connection and returns the response body.
 fn request_over_tcp(
     stream: TcpStream,
     socket: SocketAddr,
@@ -254,7 +255,8 @@ fn request_over_tcp(
     http_exchange(stream, &socket, &socket, method, path)
 }
 
-/// Asks over a connection to `server`, which is called `host` there.
+/// Performs one HTTP/1.0 exchange and returns the body of a 200 response. `server` names the peer
+/// in errors, and `host` is the `Host` header.
 fn http_exchange(
     mut stream: impl Read + Write,
     server: &str,
@@ -281,7 +283,7 @@ fn http_exchange(
     let body = body.unwrap_or_default();
     match status.split(' ').nth(1) {
         Some("200") => Ok(body.to_owned()),
-        // What is wrong with an order is in the body.
+        // The body says what is wrong with the request.
         Some("400") if !body.is_empty() => anyhow::bail!("{}", error_detail(body.trim_end())),
         Some("403" | "421") if !body.is_empty() => {
             anyhow::bail!(
@@ -293,12 +295,13 @@ fn http_exchange(
     }
 }
 
-/// What is wrong with a request: the words for people, if the answer is for programs.
+/// Extracts the human-readable message from a JSON error body. Any other body is returned
+/// unchanged.
 fn error_detail(body: &str) -> String {
     let problem: Result<serde_json::Value, _> = serde_json::from_str(body);
     let detail = problem.ok().and_then(|problem| {
         let detail = problem.get("detail")?.as_str()?;
-        // The detail begins with the name of the parameter, if one is at fault.
+        // The detail starts with the name of the invalid parameter, if there is one.
         let parameter = problem.get("parameter").and_then(serde_json::Value::as_str);
         Some(match parameter {
             None => detail.to_owned(),
@@ -319,7 +322,7 @@ mod tests {
             (":8080", &["127.0.0.1:8080", "[::1]:8080"][..]),
             ("0.0.0.0:8080", &["127.0.0.1:8080"]),
             ("[::]:8080", &["[::1]:8080"]),
-            // Ends like the one for every address, and is another.
+            // This ends like the wildcard address but is a different one.
             ("10.0.0.0:8080", &["10.0.0.0:8080"]),
             ("192.0.2.1:8080", &["192.0.2.1:8080"]),
             ("[2001:db8::]:8080", &["[2001:db8::]:8080"]),

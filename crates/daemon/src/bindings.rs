@@ -19,15 +19,16 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::addresses;
 
-/// How often the addresses of the host are checked.
+/// The interval at which the host's addresses are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long to wait after a new address could not be listened on.
+/// The delay before retrying after listening on a new address has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// The `bind` directives of the configuration in effect.
+/// Watches the host's addresses for the `bind` directives of the active configuration, and reports
+/// missing ones.
 pub(crate) struct BindWatcher {
-    /// `None` if it has no `bind`.
+    /// The active configuration; `None` if it has no `bind`.
     config: Option<Arc<ValidatedConfig>>,
     due: Instant,
     reporter: ProblemReporter,
@@ -43,7 +44,7 @@ impl BindWatcher {
         }
     }
 
-    /// Follows a configuration that has just been applied.
+    /// Starts watching for a configuration that has just been applied.
     pub(crate) fn follow(&mut self, config: &ValidatedConfig) {
         let has_bind = config.blocks.iter().any(|block| !block.bind.is_empty());
         self.config = has_bind.then(|| Arc::new(config.clone()));
@@ -99,7 +100,7 @@ impl BindWatcher {
     }
 }
 
-/// Returns what `portolan check` says about the addresses of a block that the host lacks.
+/// Returns the warnings of `portolan check` for the addresses of a block that the host lacks.
 pub(crate) fn warnings(bind: &[Located<Bind>]) -> Vec<String> {
     let interfaces = addresses::interfaces().unwrap_or_default();
     let problems = inspect(bind, &interfaces).into_iter();
@@ -157,8 +158,8 @@ fn has_address(address: IpAddr, interfaces: &[HostInterfaceAddress]) -> bool {
     {
         return true;
     }
-    // An address can be local by a route alone, like 127.0.0.2. Binding tells, unless the system
-    // lets programs bind to any address.
+    // An address can be local through a route alone, like 127.0.0.2. A test bind detects that,
+    // unless the system lets programs bind to any address.
     let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
     let setting = fs::read_to_string(format!("/proc/sys/net/{family}/ip_nonlocal_bind"));
     match setting.is_ok_and(|it| it.trim() == "1") {

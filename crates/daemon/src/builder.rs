@@ -1,4 +1,4 @@
-//! The one writer of the record table, as a task.
+//! The task that is the only writer of the record table.
 
 use std::collections::BTreeMap;
 use std::sync::Weak;
@@ -18,84 +18,77 @@ use tokio_util::task::TaskTracker;
 
 use crate::change_log::NameChangeLog;
 
-/// How long changes gather after one was published: many changes are one
-/// swap, and a single one does not wait.
+/// The time for which changes are collected after a snapshot is published. A burst of changes
+/// becomes one snapshot, while a single change is not delayed.
 const COALESCE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long after a snapshot was replaced its last reader is done with it.
+/// The delay before a replaced snapshot is freed, by which time its readers have finished.
 const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 
-/// Batches that sources may have on the way; then they wait.
+/// The capacity of the channel for batches. Sources wait when it is full.
 const MAX_QUEUED_BATCHES: usize = 256;
 
-/// Orders that may be on the way.
 const MAX_QUEUED_COMMANDS: usize = 16;
 
-/// What the daemon tells the builder, and who waits for the outcome.
+/// A command for the task that builds the record table, with the channel for its reply.
 #[derive(Debug)]
 enum BuilderCommand {
-    /// A layer comes into being, with a feed if somebody listens to its sources.
+    /// Adds a layer, with a feed if the changes of its sources have subscribers.
     Add(
         LayerId,
         LayerOptions,
         Option<SourceFeed>,
         oneshot::Sender<()>,
     ),
-    /// A layer ends, with all its rows.
+    /// Removes a layer with all its rows.
     Remove(LayerId, oneshot::Sender<()>),
-    /// Something is made of the table from now on, until it is dropped.
+    /// Registers an observer of the table until it is dropped.
     Observe(Weak<dyn TableObserver>),
-    /// Somebody wants to know where the values of a name come from.
+    /// Requests the rows of a name with their sources.
     Explain(Name, oneshot::Sender<Vec<RowExplanation>>),
-    /// Somebody wants to see all that sources say.
+    /// Requests a listing of all rows.
     List(oneshot::Sender<RowListing>),
-    /// Somebody wants to know how much that is.
+    /// Requests the counts of names and rows.
     Count(oneshot::Sender<(NameCounts, TableStats)>),
 }
 
-/// Something that is made of the table.
+/// A component that derives its state from the record table and is notified of each new snapshot.
 pub(crate) trait TableObserver: Send + Sync {
-    /// Takes the table as it is now. Called after each change, before those are told who
-    /// wait for it to be served.
+    /// Updates from the current table. Called after each change, before the callbacks that wait for
+    /// the change to be served.
     fn on_table_change(&self);
 }
 
-/// Talks to the builder.
+/// A handle for sending changes and commands to the task that builds the record table.
 #[derive(Clone, Debug)]
 pub(crate) struct BuilderHandle {
-    /// For sources.
+    /// The channel for changes from sources.
     batches: mpsc::Sender<ChangeBatch>,
-    /// For the daemon.
+    /// The channel for commands from the daemon.
     commands: mpsc::Sender<BuilderCommand>,
-    /// The names that came or went last.
+    /// The most recently added and removed names.
     change_log: NameChangeLog,
 }
 
-/// The task.
+/// The task that applies changes to the record table and publishes its snapshots.
 struct BuilderTask {
-    /// The table's writer.
     builder: TableBuilder,
-    /// Changes of sources.
     batches: mpsc::Receiver<ChangeBatch>,
-    /// Orders of the daemon.
     commands: mpsc::Receiver<BuilderCommand>,
-    /// The layers whose sources somebody listens to.
+    /// The feeds of the layers whose changes have subscribers.
     feeds: BTreeMap<LayerId, SourceFeed>,
-    /// What is made of the table.
     observers: Vec<Weak<dyn TableObserver>>,
-    /// What is counted.
     families: BuilderMetrics,
     /// Callbacks of batches that are applied and not yet published.
     unpublished: Vec<Box<dyn FnOnce() + Send>>,
-    /// Whether something was applied since the last snapshot.
+    /// Whether changes were applied since the last snapshot.
     applied: bool,
-    /// Whether an earlier snapshot may be left to free.
+    /// Whether a replaced snapshot may still need to be freed.
     retired: bool,
-    /// The names that came or went last.
     change_log: NameChangeLog,
 }
 
-/// What the builder counts.
+/// The Prometheus metrics of the record table and its builder.
 struct BuilderMetrics {
     /// `portolan_table_names`
     names: IntGauge,
@@ -111,14 +104,12 @@ struct BuilderMetrics {
     build: Histogram,
 }
 
-// === impl BuilderHandle ===
-
 impl BuilderHandle {
-    /// Starts the task.
+    /// Starts the builder task.
     ///
     /// # Errors
     ///
-    /// If its metrics are registered already.
+    /// If its metrics are already registered.
     pub(crate) fn spawn(
         builder: TableBuilder,
         registry: &Registry,
@@ -148,13 +139,13 @@ impl BuilderHandle {
         })
     }
 
-    /// Where sources send their changes.
+    /// Returns the channel on which sources send their changes.
     pub(crate) fn batches(&self) -> mpsc::Sender<ChangeBatch> {
         self.batches.clone()
     }
 
-    /// Adds a layer; once this returns, changes to it count. What its sources say is noted
-    /// in `feed`, if there is one.
+    /// Adds a layer. Once this returns, changes to the layer are applied, and recorded in `feed` if
+    /// there is one.
     pub(crate) async fn add_layer(
         &self,
         layer: LayerId,
@@ -165,50 +156,48 @@ impl BuilderHandle {
         self.request(command).await;
     }
 
-    /// Removes a layer.
     pub(crate) async fn remove_layer(&self, layer: LayerId) {
         self.request(|done| BuilderCommand::Remove(layer, done))
             .await;
     }
 
-    /// Adds something that follows the table. It has to look at the table once by itself:
-    /// what is there then, it is not told.
+    /// Registers an observer. It is notified only of later changes, so it must read the current
+    /// table itself.
     pub(crate) async fn add_observer(&self, observer: Weak<dyn TableObserver>) {
-        // A table that is kept no more ends the process.
+        // If the builder task has ended, the process is exiting anyway.
         drop(self.commands.send(BuilderCommand::Observe(observer)).await);
     }
 
-    /// All rows of a name in the snapshot published last, who asserts them, and why
-    /// some are not answered. None if the task has ended.
+    /// Returns all rows of a name in the latest snapshot, with their sources and the reasons why
+    /// some are hidden. Returns `None` if the task has ended.
     pub(crate) async fn explain(&self, name: Name) -> Option<Vec<RowExplanation>> {
         self.request(|reply_tx| BuilderCommand::Explain(name, reply_tx))
             .await
     }
 
-    /// All that sources say in the snapshot published last. None if the task has ended.
+    /// Returns a listing of all rows in the latest snapshot, or `None` if the task has ended.
     pub(crate) async fn list_rows(&self) -> Option<RowListing> {
         self.request(BuilderCommand::List).await
     }
 
-    /// How much sources say. The cost does not grow with the number of names.
+    /// Returns the counts of names and rows. The cost does not grow with the number of names.
     pub(crate) async fn counts(&self) -> (NameCounts, TableStats) {
         self.request(BuilderCommand::Count)
             .await
             .unwrap_or_default()
     }
 
-    /// The names that came or went last.
+    /// Returns the log of recently added and removed names.
     pub(crate) fn change_log(&self) -> &NameChangeLog {
         &self.change_log
     }
 
-    /// Waits until the task has ended, which it does not do by itself.
+    /// Waits until the task has ended, which happens only if it is stopped or panics.
     pub(crate) async fn ended(&self) {
         self.commands.closed().await;
     }
 
-    /// Gives an order and waits for its outcome. After the task has ended there is
-    /// none.
+    /// Sends a command and waits for its reply. Returns `None` if the task has ended.
     async fn request<T>(
         &self,
         command: impl FnOnce(oneshot::Sender<T>) -> BuilderCommand,
@@ -219,10 +208,8 @@ impl BuilderHandle {
     }
 }
 
-// === impl BuilderTask ===
-
 impl BuilderTask {
-    /// Applies changes until told to stop.
+    /// Applies changes and commands until `stop` is cancelled.
     async fn run(mut self, stop: CancellationToken) {
         let mut quiet_at = Instant::now();
         loop {
@@ -249,7 +236,7 @@ impl BuilderTask {
         }
     }
 
-    /// Carries out one order. Nobody may be waiting for its outcome any more.
+    /// Executes one command. Send errors are ignored, because the caller may have stopped waiting.
     fn execute(&mut self, command: BuilderCommand) {
         match command {
             BuilderCommand::Add(layer, options, feed, done) => {
@@ -276,7 +263,7 @@ impl BuilderTask {
         }
     }
 
-    /// Applies a batch, and notes it for those who listen.
+    /// Applies a batch to the table and records it in the feeds of its layers.
     fn apply(&mut self, batch: ChangeBatch) {
         let layers = batch.changes.chunk_by(|one, next| one.layer == next.layer);
         for changes in layers {
@@ -293,7 +280,8 @@ impl BuilderTask {
         self.applied = true;
     }
 
-    /// Makes what was applied visible.
+    /// Publishes the applied changes as a new snapshot, then notifies observers and runs the
+    /// batches' callbacks.
     fn publish(&mut self) {
         self.applied = false;
         let timer = self.families.build.start_timer();
@@ -319,10 +307,7 @@ impl BuilderTask {
     }
 }
 
-// === impl Families ===
-
 impl BuilderMetrics {
-    /// Registers the families.
     fn register(registry: &Registry) -> prometheus::Result<Self> {
         let families = Self {
             names: IntGauge::new("portolan_table_names", "Names in the record table.")?,
@@ -353,7 +338,7 @@ impl BuilderMetrics {
         Ok(families)
     }
 
-    /// Notes how large the table is.
+    /// Updates the gauges for the size of the table.
     fn update_gauges(&self, builder: &TableBuilder) {
         let to_gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
         let stats = builder.stats();
@@ -372,7 +357,7 @@ mod tests {
 
     use super::*;
 
-    /// A builder at work, its table, and what ends it.
+    /// Starts a builder task, and returns its handle, its table and the token that stops it.
     fn start() -> (BuilderHandle, Arc<RecordTable>, CancellationToken) {
         let table = Arc::new(RecordTable::new());
         let builder = TableBuilder::new(Arc::clone(&table));
@@ -382,7 +367,7 @@ mod tests {
         (handle.unwrap(), table, stop)
     }
 
-    /// A batch of one name in a layer; `published` counts.
+    /// Returns a batch with one name, which increments `published` when it is published.
     fn batch(layer: LayerId, owner: &str, published: &Arc<AtomicUsize>) -> ChangeBatch {
         let row = RecordRow {
             owner: owner.parse().unwrap(),
@@ -433,7 +418,7 @@ mod tests {
         let before = table.load().serial();
         handle.batches().send(late).await.unwrap();
         tokio::time::sleep(COALESCE_INTERVAL * 2).await;
-        // Whoever waits for it is told all the same.
+        // The batch's callback still runs.
         assert_eq!(published.load(Ordering::Relaxed), 1);
         assert_eq!(table.load().serial(), before);
     }

@@ -1,4 +1,4 @@
-//! The names that came and went last, and when.
+//! A bounded log of the names that were recently added to or removed from the table.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,39 +8,34 @@ use portolan_proto::Name;
 use portolan_table::{MAX_NAME_CHANGES, NameChange};
 use tokio::sync::watch;
 
-/// The names that came and went last. Clones are the same.
+/// A bounded, timestamped log of name additions and removals. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NameChangeLog {
-    /// The changes.
     state: Arc<Mutex<ChangeLogState>>,
-    /// Says how many there were in all.
+    /// Broadcasts the total number of changes.
     count: watch::Sender<u64>,
 }
 
-/// What the clones share.
+/// The entries of a `NameChangeLog`, shared by its clones.
 #[derive(Debug, Default)]
 struct ChangeLogState {
-    /// The changes, oldest first.
+    /// The retained changes, oldest first.
     changes: VecDeque<ChangeLogEntry>,
-    /// How many there were in all.
+    /// The total number of changes, including those already dropped.
     count: u64,
 }
 
-/// A name that came or went, and when.
+/// A name addition or removal with its ID and time.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangeLogEntry {
-    /// Rises with each.
+    /// The sequence number, which increases with each change.
     pub(crate) id: u64,
-    /// When.
     pub(crate) time: SystemTime,
-    /// What.
     pub(crate) change: NameChange,
 }
 
-// === impl Turnover ===
-
 impl NameChangeLog {
-    /// Notes what has changed just now.
+    /// Appends changes with the current time, dropping the oldest entries if the log is full.
     pub(crate) fn record(&self, changes: impl Iterator<Item = NameChange>) {
         let time = now();
         let mut state = self.lock();
@@ -60,8 +55,8 @@ impl NameChangeLog {
         });
     }
 
-    /// When a name went, and who had it; `None` if it has come back since, or if that is
-    /// long ago.
+    /// Returns the entry for the removal of `name`, or `None` if it has been added again since or
+    /// the log no longer contains it.
     pub(crate) fn last_removal(&self, name: &Name) -> Option<ChangeLogEntry> {
         let state = self.lock();
         let mut changes = state.changes.iter().rev();
@@ -69,19 +64,19 @@ impl NameChangeLog {
         (!last.change.is_added).then(|| last.clone())
     }
 
-    /// Follows how many changes there were in all, which is the id of the last one.
+    /// Returns a receiver for the total number of changes, which is also the ID of the last one.
     pub(crate) fn count(&self) -> watch::Receiver<u64> {
         self.count.subscribe()
     }
 
-    /// The changes behind the one with an id, oldest first, of those that are not forgotten.
+    /// Returns the retained changes after the one with `id`, oldest first.
     pub(crate) fn since(&self, id: u64) -> Vec<ChangeLogEntry> {
         let state = self.lock();
         let changes = state.changes.iter().filter(|entry| entry.id > id);
         changes.cloned().collect()
     }
 
-    /// The last changes, newest first.
+    /// Returns the last `count` changes, newest first.
     pub(crate) fn last(&self, count: usize) -> Vec<ChangeLogEntry> {
         self.lock()
             .changes
@@ -92,7 +87,7 @@ impl NameChangeLog {
             .collect()
     }
 
-    /// The last changes of names that are wanted, newest first.
+    /// Returns the last `count` changes to names that `evicted` accepts, newest first.
     pub(crate) fn last_matching(
         &self,
         count: usize,
@@ -107,13 +102,13 @@ impl NameChangeLog {
         wanted.take(count).cloned().collect()
     }
 
-    /// The changes, locked. A panic elsewhere leaves them as good as they were.
+    /// Locks the state. Poisoning is ignored, because a panic cannot leave it inconsistent.
     fn lock(&self) -> MutexGuard<'_, ChangeLogState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The time on the clock.
+/// Returns the wall-clock time.
 #[expect(clippy::disallowed_methods, reason = "people want to know when")]
 pub(crate) fn now() -> SystemTime {
     SystemTime::now()

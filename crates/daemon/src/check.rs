@@ -1,7 +1,7 @@
 //! `portolan check`: validates a configuration without serving it.
 //!
-//! What only the environment has wrong is a warning: the check often runs in
-//! another one than the service.
+//! A failure that depends only on the environment is a warning, because the check often runs in a
+//! different environment than the service.
 
 mod certificates;
 mod finding;
@@ -26,11 +26,11 @@ use crate::source::SourceDirectives;
 use crate::terminal::{print, print_error};
 use crate::{addresses, bindings, dnssec, dnstap, translate};
 
-/// What is said of a configuration that is wrong only in this environment.
+/// The message for a configuration that is invalid only in this environment.
 const WOULD_NOT_START: &str = "the server would not start here";
 
-/// Checks the file named, or the one that would be served: prints warnings
-/// and the order of stages, or every mistake. For programs it is all in JSON.
+/// Checks `file`, or by default the configuration that would be served. Prints the warnings and the
+/// order of stages, or all errors. With `json`, prints the findings as JSON.
 pub(crate) fn check(options: &ServerOptions, file: Option<&str>, json: bool) -> ExitCode {
     let origin = match file {
         Some(file) => Ok(ConfigOrigin::from_path(file)),
@@ -54,7 +54,7 @@ pub(crate) fn check(options: &ServerOptions, file: Option<&str>, json: bool) -> 
     }
 }
 
-/// Tells people what was found.
+/// Prints the findings as text, followed by the stages if the configuration is valid.
 fn print_report(
     loaded: &Result<(LoadedConfig, ConfigOrigin), LoadError>,
     findings: &[CheckFinding],
@@ -78,7 +78,7 @@ fn print_report(
     }
 }
 
-/// What is wrong, or doubtful, about a configuration that could be read.
+/// Returns the warnings and zone file errors for a configuration that loaded successfully.
 fn collect_findings(loaded: &LoadedConfig) -> Vec<CheckFinding> {
     let mut findings: Vec<CheckFinding> = loaded.warnings.iter().map(CheckFinding::from).collect();
     let refused = startup_errors(&loaded.config);
@@ -86,7 +86,7 @@ fn collect_findings(loaded: &LoadedConfig) -> Vec<CheckFinding> {
         let message = format!("{WOULD_NOT_START}: {error:#}");
         CheckFinding::from(&ConfigWarning { position, message })
     }));
-    // A file may be that of several zones.
+    // Several zones may share a file, so report each finding only once.
     let mut reported = BTreeSet::new();
     for block in &loaded.config.blocks {
         if let Some(bind) = block.bind.first() {
@@ -120,8 +120,8 @@ fn collect_findings(loaded: &LoadedConfig) -> Vec<CheckFinding> {
     findings
 }
 
-/// What the server would refuse at start in this environment, and where it is
-/// asked for.
+/// Returns the errors that would prevent the server from starting in this environment, each with
+/// the position of its directive.
 fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Error)> {
     let directives = SourceDirectives::register(&Registry::new())
         .expect("the metrics of sources have distinct names");
@@ -159,7 +159,7 @@ fn check_bind(bind: &[Located<Bind>]) -> anyhow::Result<()> {
     addresses::listeners(bind, Scheme::Dns, 0).map(drop)
 }
 
-/// Says which files of upstreams cannot be opened.
+/// Returns a warning for each `resolv.conf` file of `forward` that cannot be opened.
 fn unreadable_upstreams(forward: &ForwardStanza) -> impl Iterator<Item = String> {
     forward.to.iter().filter_map(|upstream| {
         let Upstream::ResolvConf(path) = upstream else {
@@ -173,7 +173,7 @@ fn unreadable_upstreams(forward: &ForwardStanza) -> impl Iterator<Item = String>
     })
 }
 
-/// Opens the files of `tls`.
+/// Checks that the TLS files of a `forward` directive can be opened.
 fn open_certificates(forward: &ForwardStanza) -> anyhow::Result<()> {
     let Some(files) = &forward.tls else {
         return Ok(());
@@ -185,7 +185,8 @@ fn open_certificates(forward: &ForwardStanza) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The stages of each server block, in the order in which they are tried, and its other directives.
+/// Formats the stages of each server block in the order in which they run, followed by its other
+/// directives.
 fn format_stages(config: &ValidatedConfig) -> String {
     let mut text = String::new();
     for block in &config.blocks {

@@ -1,4 +1,4 @@
-//! The command line: CoreDNS's flags, and commands of our own.
+//! The command line: CoreDNS-compatible flags and Portolan's subcommands.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -370,7 +370,7 @@ pub(crate) enum LogFormat {
     Text,
 }
 
-/// Flags that may be written with one dash.
+/// Long flags that are also accepted with a single dash, as in CoreDNS.
 const LONG_FLAGS: [&str; 10] = [
     "conf",
     "config",
@@ -384,13 +384,11 @@ const LONG_FLAGS: [&str; 10] = [
     "help",
 ];
 
-/// Flags that are given or not. As in Go they may say so: `-quiet=true`.
+/// Boolean flags. As in Go, they accept an explicit value: `-quiet=true`.
 const BOOLEAN_FLAGS: [&str; 3] = ["plugins", "quiet", "version"];
 
 /// The commands whose work depends on the configuration, so that their help lists `--conf`.
 const CONFIGURED_COMMANDS: [&str; 4] = ["check", "convert", "dnssec", "publish"];
-
-// === impl Cli ===
 
 impl Cli {
     /// Returns the definition of the command line. Every command accepts the server options, but
@@ -413,11 +411,11 @@ impl Cli {
         })
     }
 
-    /// Reads the command line.
+    /// Parses the command line.
     ///
     /// # Errors
     ///
-    /// clap's, which exits with 2 as CoreDNS does for an unknown flag.
+    /// Returns clap's usage error, whose exit code is 2, like that of CoreDNS for an unknown flag.
     pub(crate) fn parse_args(
         args: impl IntoIterator<Item = OsString>,
     ) -> Result<Self, clap::Error> {
@@ -429,16 +427,14 @@ impl Cli {
     }
 }
 
-// === impl Address ===
-
 impl HealthAddressArgs {
-    /// The one that was given, in either way.
+    /// Returns the address given with `--at` or as the positional argument.
     pub(crate) fn explicit(&self) -> Option<&str> {
         self.at.as_deref().or(self.address.as_deref())
     }
 }
 
-/// Gives a long flag that was written with one dash its second.
+/// Rewrites a single-dash long flag (`-conf`) to the double-dash form that clap expects.
 fn normalize_dashes(arg: OsString) -> OsString {
     let Some(flag) = arg.to_str().and_then(|text| text.strip_prefix('-')) else {
         return arg;
@@ -451,8 +447,8 @@ fn normalize_dashes(arg: OsString) -> OsString {
     }
 }
 
-/// Takes the value off a boolean flag: none if it is not given after all. What
-/// is no truth value of Go stays, to be refused.
+/// Rewrites `--flag=true` to `--flag`, and returns `None` for `--flag=false`. A value that is not a
+/// Go boolean is left for clap to reject.
 fn normalize_boolean_flag(arg: OsString) -> Option<OsString> {
     let long_flag = arg.to_str().and_then(|text| text.strip_prefix("--"));
     let Some((name, value)) = long_flag.and_then(|flag| flag.split_once('=')) else {

@@ -1,9 +1,9 @@
-//! The clusters of a configuration, kept across reloads where they can be.
+//! The cluster members that a configuration runs, kept across reloads where possible.
 //!
-//! A `docker-cluster` directive that shares its names is a member of a
-//! cluster. Its sources may come and go with reloads; the member stays for as
-//! long as what it is known by stays: where it listens, where it is reached,
-//! its name. What else the directive says of the cluster is changed in place.
+//! A `docker-cluster` directive with clustering enabled makes this process a cluster member. Its
+//! sources may change with each reload, but the member keeps running as long as its identity (bind
+//! address, advertised address and name) is unchanged. All other cluster settings are updated in
+//! place.
 
 mod translate;
 
@@ -24,29 +24,28 @@ pub(crate) use self::translate::identity;
 use crate::location::ConfigLocation;
 use crate::readiness::ReadinessGate;
 
-/// A member that is at work.
+/// A running cluster member and the configuration that it was requested with.
 #[derive(Clone, Debug)]
 pub(crate) struct RunningMember {
-    /// What it is known by: its configuration without the settings.
+    /// The member's configuration without its reloadable settings, used to recognize it across
+    /// reloads.
     identity: cluster::ClusterConfig,
-    /// The settings it is to have.
+    /// The reloadable settings, applied when this configuration becomes active.
     settings: cluster::ClusterSettings,
-    /// The member.
     pub(crate) cluster: Arc<cluster::ClusterHandle>,
 }
 
-/// The members at work, for whoever wants to see them.
+/// A shared view of the running clusters, read by the console and the admin endpoints.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ActiveClusters(Arc<ArcSwap<Vec<Arc<cluster::ClusterHandle>>>>);
 
-/// The directive that has a cluster.
 const PLUGIN: &str = "docker-cluster";
 
-/// How long a start waits for the records of other members.
+/// The time that startup waits for the records of other members.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Adds the member of a block to `next`, if the block shares its names: one of `before`, or
-/// a new one.
+/// Adds the block's cluster member to `next`, reusing one from `before` or starting a new one. Does
+/// nothing if the block has no clustering.
 pub(crate) async fn add_member(
     block: &ServerBlock,
     before: &[RunningMember],
@@ -68,7 +67,8 @@ pub(crate) async fn add_member(
     Ok(())
 }
 
-/// The member of a directive, if the directive shares its names.
+/// Returns the running member for a directive, or `None` if the directive has no clustering or its
+/// member is not in `running`.
 pub(crate) fn running_member<'a>(
     directive: &DockerCluster,
     running: &'a [RunningMember],
@@ -79,10 +79,9 @@ pub(crate) fn running_member<'a>(
     Some(&member.cluster)
 }
 
-// === impl Running ===
-
 impl RunningMember {
-    /// The member with an identity: one of `before`, or a new one.
+    /// Reuses the member in `before` that has this identity, or starts a new one. Fails if a
+    /// different member is bound to the same port.
     async fn reuse_or_start(
         identity: cluster::ClusterConfig,
         directive: &DockerCluster,
@@ -115,7 +114,7 @@ impl RunningMember {
         })
     }
 
-    /// Whether it is among `others`.
+    /// Returns whether one of `others` refers to the same running cluster.
     fn is_among(&self, others: &[Self]) -> bool {
         others
             .iter()
@@ -123,19 +122,19 @@ impl RunningMember {
     }
 }
 
-/// Waits until the members that `before` did not have know the others'
-/// records: without them a name of another host would be unknown.
+/// Waits up to `SETTLE_TIMEOUT` for newly started members to receive their peers' records. Until
+/// then, names of other hosts would be unknown.
 pub(crate) async fn wait_until_settled(next: &[RunningMember], before: &[RunningMember]) {
     let all = async {
         for running in next.iter().filter(|running| !running.is_among(before)) {
             drop(running.cluster.settled().wait_for(|settled| *settled).await);
         }
     };
-    // What has not come by then is served when it has.
+    // Records that miss the timeout are served once they arrive.
     drop(tokio::time::timeout(SETTLE_TIMEOUT, all).await);
 }
 
-/// Waits until one of these members ends, although nobody told it to.
+/// Waits until any of the members stops unexpectedly.
 pub(crate) async fn wait_for_failure(running: &[RunningMember]) {
     let mut all: Vec<_> = running
         .iter()
@@ -150,8 +149,7 @@ pub(crate) async fn wait_for_failure(running: &[RunningMember]) {
     .await;
 }
 
-/// Makes readiness wait until the members that `before` did not have know the
-/// others' records.
+/// Delays readiness until newly started members have received their peers' records.
 pub(crate) fn gate_readiness(
     next: &[RunningMember],
     before: &[RunningMember],
@@ -160,14 +158,14 @@ pub(crate) fn gate_readiness(
 ) {
     for running in next.iter().filter(|running| !running.is_among(before)) {
         let settled = running.cluster.settled();
-        // Whom it reaches later is not a matter of being ready.
+        // Losing contact with peers later does not affect readiness.
         let always = watch::channel(true).1;
         readiness.hold(PLUGIN, &settled, always, stop.clone());
     }
 }
 
-/// Hands over from `before` to `next`: members that stay get their settings,
-/// the others leave.
+/// Switches from `before` to `next`: retained members get their new settings, and the others leave
+/// their clusters.
 pub(crate) fn hand_over(before: Vec<RunningMember>, next: &[RunningMember], tasks: &TaskTracker) {
     for running in next {
         running.cluster.reconfigure(running.settings.clone());
@@ -179,7 +177,7 @@ pub(crate) fn hand_over(before: Vec<RunningMember>, next: &[RunningMember], task
     }
 }
 
-/// Ends members that only `next` has.
+/// Stops the members that were started only for `next`.
 pub(crate) async fn discard(next: Vec<RunningMember>, before: &[RunningMember]) {
     for running in next {
         if !running.is_among(before) {
@@ -188,16 +186,14 @@ pub(crate) async fn discard(next: Vec<RunningMember>, before: &[RunningMember]) 
     }
 }
 
-// === impl Shown ===
-
 impl ActiveClusters {
-    /// Shows these from now on.
+    /// Replaces the set of active clusters.
     pub(crate) fn replace(&self, running: &[RunningMember]) {
         let clusters = running.iter().map(|running| Arc::clone(&running.cluster));
         self.0.store(Arc::new(clusters.collect()));
     }
 
-    /// Who is in them.
+    /// Returns the members of all active clusters.
     pub(crate) fn members(&self) -> Vec<cluster::MemberStatus> {
         let clusters = self.0.load();
         let members = clusters.iter().map(|cluster| cluster.members());

@@ -1,11 +1,11 @@
-//! `portolan completions`: what a shell needs to complete the command line.
+//! `portolan completions`: generates shell completion scripts.
 
 use clap::CommandFactory as _;
 use clap_complete::generate;
 
 use crate::cli::{Cli, Shell};
 
-/// The script for a shell.
+/// Returns the completion script for `shell`.
 pub(crate) fn script(shell: Shell) -> String {
     let shell = match shell {
         Shell::Bash => clap_complete::Shell::Bash,

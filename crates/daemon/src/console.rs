@@ -1,8 +1,8 @@
-//! What people are told of the server: the API below `/api/v1/`, which the commands
-//! `explain`, `records` and `status` ask as well, and the pages, which say the same.
+//! The backend of the web console and of the API under `/api/v1/`, which the commands `explain`,
+//! `records` and `status` also use.
 //!
-//! The shapes and sentences are those of the crate `console`; here is gathered what they are
-//! made of. Nothing of that is kept ready: whoever asks waits for it.
+//! The `console` crate defines the response types and their wording; this module collects the data
+//! for them. Nothing is precomputed: the data is collected for each request.
 
 mod changes;
 mod events;
@@ -59,46 +59,37 @@ use crate::services::SharedServices;
 pub(crate) use self::top_names::TopName;
 use self::traffic::TrafficHistory;
 
-/// What people are told is made of this. Clones are the same.
+/// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Console(Arc<ConsoleState>);
 
-/// What the clones share.
+/// The server components that the console reads from.
 struct ConsoleState {
-    /// Answers queries.
     server: Arc<Server>,
-    /// Knows who says what.
+    /// The table builder, which knows the source of each record.
     builder: BuilderHandle,
-    /// The members of clusters.
     clusters: clusters::ActiveClusters,
-    /// The configuration in effect.
+    /// The active configuration.
     active_config: ActiveConfig,
-    /// Whether the server is ready.
     readiness: Readiness,
-    /// What is counted.
     metrics: MetricsRegistry,
-    /// What became of questions.
+    /// Recent query statistics.
     traffic: TrafficHistory,
-    /// The caches, which may be told to forget something.
+    /// The response caches, for flush requests.
     caches: ActiveCaches,
-    /// What tells other servers names.
     publishers: Publishers,
-    /// The pools.
     pools: PoolRegistry,
-    /// The public address.
     wan: WanMonitor,
-    /// Tasks that tell clients what happens.
+    /// Tracks the tasks that stream events to clients.
     tasks: TaskTracker,
-    /// Ends them.
+    /// Cancels the event streams at shutdown.
     stop: CancellationToken,
-    /// When the process started.
     started: SystemTime,
 }
 
-// === impl Console ===
-
 impl Console {
-    /// Tells of what generations share, and follows what becomes of questions.
+    /// Creates the console, and spawns the tasks that sample traffic and run the reachability
+    /// check.
     pub(crate) fn new(
         parts: &SharedServices,
         metrics: &MetricsRegistry,
@@ -128,7 +119,8 @@ impl Console {
         Self(shared)
     }
 
-    /// The name of this host, as people know it.
+    /// Returns the display name of this host: its cluster member name if it has one, otherwise its
+    /// host name.
     fn host(&self) -> String {
         let members = self.0.clusters.members();
         let own = members.into_iter().find(|member| member.state == "self");
@@ -139,22 +131,22 @@ impl Console {
     }
 }
 
-/// A point in time as the API has it: RFC 3339 in UTC, in whole seconds.
+/// Formats a time for the API: RFC 3339 in UTC, in whole seconds.
 fn format_timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-/// How long ago something was.
+/// Returns the time elapsed since `time`, or zero if it is in the future.
 fn elapsed_since(time: SystemTime) -> Duration {
     now().duration_since(time).unwrap_or_default()
 }
 
-/// Whether a name is one of something, and not that of an address.
+/// Returns whether `name` is a forward name, that is, neither the root nor a reverse name.
 fn is_forward_name(name: &Name) -> bool {
     !name.is_root() && !is_reverse(name.as_wire())
 }
 
-/// A name as people write it, without the final dot.
+/// Formats a name for display, without the trailing dot.
 fn display_name(name: &Name) -> String {
     if name.is_root() {
         return ".".to_owned();

@@ -1,4 +1,4 @@
-//! `portolan convert`: a configuration in its other form.
+//! `portolan convert`: converts between Corefile and TOML.
 
 use std::process::ExitCode;
 
@@ -6,7 +6,7 @@ use crate::cli::ServerOptions;
 use crate::load::ConfigOrigin;
 use crate::terminal::{print_error, print_verbatim};
 
-/// Prints the file named, or the one that would be served, in the other form.
+/// Prints the given configuration file, or the default one, in the other format.
 pub(crate) fn convert(options: &ServerOptions, file: Option<&str>) -> ExitCode {
     let origin = match file {
         Some(file) => Ok(ConfigOrigin::from_path(file)),

@@ -1,4 +1,4 @@
-//! The keys of `dnssec` directives, and what commands tell of them. The zones are signed in
+//! The keys of `dnssec` directives and the commands that report on them. Zones are signed in
 //! `pipeline::zones::signing`.
 
 mod check;

@@ -1,4 +1,4 @@
-//! The `dnstap` directive at work.
+//! Connects the `dnstap` directive to the server's query log hook.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,20 +16,16 @@ use crate::location::ConfigLocation;
 use crate::translate;
 use crate::version::VERSION;
 
-/// One `dnstap` directive.
+/// The query logger of one `dnstap` directive.
 pub(crate) struct DnstapLogger {
-    /// What its messages say.
     format: DnstapEncoder,
-    /// Where they go.
     output: Arc<DnstapOutput>,
-    /// Most octets that wait there.
+    /// The maximum number of octets queued in the output.
     capacity: usize,
 }
 
-// === impl Tap ===
-
 impl DnstapLogger {
-    /// Opens the output of a directive, or shares the one that is open.
+    /// Opens the directive's output, or shares it if it is already open.
     pub(crate) fn open(
         directive: &Located<Dnstap>,
         outputs: &mut DnstapOutputs,
@@ -85,7 +81,7 @@ impl QueryLog for DnstapLogger {
     }
 }
 
-/// Whether the endpoint of a directive can be had. No file is made.
+/// Checks that the directive's endpoint is usable, without creating a file.
 pub(crate) fn check(directive: &Dnstap) -> anyhow::Result<()> {
     if let DnstapDestination::File(path) = destination(&directive.endpoint)? {
         let has_directory = std::path::absolute(&path)?
@@ -100,7 +96,8 @@ pub(crate) fn check(directive: &Dnstap) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Where the messages for an endpoint go.
+/// Converts a configured endpoint to an output destination, loading the system's CA certificates
+/// for TLS.
 fn destination(endpoint: &DnstapEndpoint) -> anyhow::Result<DnstapDestination> {
     let server = |ListenAddress { host, port }| HostPort { host, port };
     Ok(match endpoint.clone() {

@@ -1,7 +1,7 @@
 //! `portolan import external-dns`: a Corefile from flags, Helm values or a manifest.
 //!
-//! Every input is reduced to [`Flags`]. The translation takes the flags that it knows out of
-//! them, and reports the rest by name. Secrets are never taken, so they cannot be printed.
+//! Every input is reduced to [`ExternalDnsFlags`]. The translation takes the flags that it knows
+//! out of them, and reports the rest by name. Secrets are never taken, so they cannot be printed.
 
 mod container;
 mod draft;
@@ -25,7 +25,7 @@ use crate::terminal::print_error;
 
 const MAX_FILE_SIZE: u64 = 4 << 20;
 
-/// Returns the Corefile. What is not translated also goes to standard error.
+/// Returns the generated Corefile, and prints notes about untranslated settings to standard error.
 pub(crate) fn import(args: &ExternalDnsArgs) -> anyhow::Result<String> {
     let (file, arguments) = match args.arguments.split_first() {
         Some((first, rest)) if args.values.is_none() && is_file(first) => (Some(first), rest),

@@ -7,10 +7,12 @@ const FAILURES: ProblemKind = ProblemKind::critical("failures");
 const OVERLOADED: ProblemKind = ProblemKind::critical("overloaded");
 const QUERIES_REFUSED: ProblemKind = ProblemKind::warning("queries_refused");
 
-/// Failures are a problem once one in this many answers fails, as for the alert.
+/// Failures are a problem once at least one in this many answers fails. The Prometheus alert uses
+/// the same threshold.
 const ONE_IN: u64 = 20;
 
-/// One broken name on a quiet network causes nearly this many failures in a minute.
+/// The minimum number of failures per minute to report. One broken name on a quiet network causes
+/// nearly this many.
 const MIN_FAILURES: u64 = 10;
 
 /// Raises or clears the problems, given the totals of the last minute.

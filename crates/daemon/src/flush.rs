@@ -1,5 +1,4 @@
-//! `portolan flush` and `/cache/flush`: forgetting what upstreams said about a
-//! name before its time is up.
+//! `portolan flush` and `/cache/flush`: remove cache entries before their TTL expires.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -15,39 +14,38 @@ use serde::{Deserialize, Serialize};
 
 use crate::url::{escaped, unescaped};
 
-/// Where a server is told to.
+/// The path of the flush endpoint.
 const PATH: &str = "/cache/flush";
 
-/// So many names are looked for one by one.
+/// The maximum number of names that are invalidated individually. Above it, the whole zone is
+/// flushed.
 const MAX_INDIVIDUAL_NAMES: usize = 8;
 
-/// The caches of the configuration in effect.
+/// A shared view of the response caches of the active configuration.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ActiveCaches(Arc<ArcSwap<Vec<Arc<ResponseCache>>>>);
 
-/// What was forgotten.
+/// The JSON response to a flush request.
 #[derive(Debug, Deserialize, Serialize)]
 struct FlushReport {
-    /// The name.
     name: String,
-    /// The type; none for all.
+    /// The record type, or `None` for all types.
     #[serde(rename = "type")]
     qtype: Option<String>,
-    /// Whether the names below went too.
+    /// Whether subdomains were flushed too.
     below: bool,
-    /// How many entries those were.
+    /// The number of entries removed.
     flushed: usize,
 }
 
-// === impl Caches ===
-
 impl ActiveCaches {
-    /// Takes the place of those before.
+    /// Replaces the set of active caches.
     pub(crate) fn replace(&self, caches: Vec<Arc<ResponseCache>>) {
         self.0.store(Arc::new(caches));
     }
 
-    /// Forgets what upstreams said of names of a zone; of many, what they said of the zone.
+    /// Removes `names` from all caches, or the whole `zone` if there are more than
+    /// `MAX_INDIVIDUAL_NAMES`.
     pub(crate) fn invalidate(&self, zone: &Name, names: &[&Name]) {
         let is_many = names.len() > MAX_INDIVIDUAL_NAMES;
         let names = if is_many { &[zone] } else { names };
@@ -63,11 +61,11 @@ impl ActiveCaches {
         }
     }
 
-    /// Forgets what the query of a URL names, and says in JSON what that was.
+    /// Removes the entries that a query string selects, and returns a JSON report.
     ///
     /// # Errors
     ///
-    /// What is wrong with the query.
+    /// Returns a message if the query string is invalid.
     pub(crate) fn flush(&self, query: &str) -> Result<String, String> {
         let names = read(query)?;
         let caches = self.0.load();
@@ -87,7 +85,7 @@ impl ActiveCaches {
     }
 }
 
-/// The admin endpoint that forgets names of `caches`.
+/// Returns the admin route that flushes names from `caches`.
 pub(crate) fn route(caches: ActiveCaches) -> AdminRoute {
     let flush = move |query: String| match caches.flush(&query) {
         Ok(report) => AdminResponse::Json(report),
@@ -103,11 +101,11 @@ pub(crate) fn route(caches: ActiveCaches) -> AdminRoute {
     }
 }
 
-/// Where to order that a name be forgotten.
+/// Builds the path and query string of a flush request.
 ///
 /// # Errors
 ///
-/// What the server would refuse.
+/// Fails if the server would reject the name or the type.
 pub(crate) fn request_path(name: &str, qtype: Option<&str>, below: bool) -> anyhow::Result<String> {
     let mut query = format!("name={}", escaped(name));
     if let Some(qtype) = qtype {
@@ -121,7 +119,7 @@ pub(crate) fn request_path(name: &str, qtype: Option<&str>, below: bool) -> anyh
     Ok(format!("{PATH}?{query}"))
 }
 
-/// What the operator is shown: the JSON itself, or a sentence.
+/// Formats the server's response for the user: the JSON itself, or a sentence.
 pub(crate) fn format_report(document: String, json: bool) -> anyhow::Result<String> {
     let FlushReport { flushed, .. } = serde_json::from_str(&document)
         .context("cannot parse the server's response to the flush request")?;
@@ -132,7 +130,7 @@ pub(crate) fn format_report(document: String, json: bool) -> anyhow::Result<Stri
     })
 }
 
-/// Reads `name=NAME[&type=TYPE][&below=true|false]`.
+/// Parses `name=NAME[&type=TYPE][&below=true|false]`.
 fn read(query: &str) -> Result<FlushSelector, String> {
     let (mut name, mut qtype, mut below) = (None, None, None);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {

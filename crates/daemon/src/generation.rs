@@ -1,5 +1,5 @@
-//! One configuration at work: what is built from it, and handing over from
-//! the one before.
+//! A generation is everything that runs for one configuration. This module builds generations and
+//! switches between them on reload.
 
 mod build;
 mod listeners;
@@ -25,22 +25,20 @@ use crate::{clusters, pools, wan};
 
 pub(crate) use self::next::ListenPlan;
 
-/// What one configuration has at work.
+/// The running state of one configuration.
 pub(crate) struct Generation {
-    /// What the next one may keep.
+    /// The sources, cluster members and caches that the next generation may reuse.
     retained: RetainedState,
-    /// Ends what belongs to it alone.
+    /// Cancels the tasks that belong only to this generation.
     stop: CancellationToken,
-    /// How long to go on after the signal to stop.
+    /// The time to keep serving after the shutdown signal.
     pub(crate) lameduck: Duration,
-    /// The `consolidate` windows that are open.
+    /// The error reporters, whose open `consolidate` windows are flushed when the generation ends.
     reporters: Vec<Arc<ErrorReporter>>,
 }
 
-// === impl Generation ===
-
 impl Generation {
-    /// Nothing at work.
+    /// Creates the empty generation that precedes the first configuration.
     pub(crate) fn empty() -> Self {
         Self {
             retained: RetainedState::default(),
@@ -50,13 +48,13 @@ impl Generation {
         }
     }
 
-    /// Builds what `config` asks for, and starts its new sources. Nothing
-    /// that is served changes. New sources get `patience` to load.
+    /// Builds the generation for `config` and starts its new sources, without changing what is
+    /// served. Waits up to `load_timeout` for the new sources to load.
     ///
     /// # Errors
     ///
-    /// What only the running system can tell: a file of weights or of CA certificates that
-    /// cannot be read, for example.
+    /// Fails on errors that show only at run time, such as an unreadable file of weights or CA
+    /// certificates.
     pub(crate) async fn prepare(
         &self,
         config: &ValidatedConfig,
@@ -74,7 +72,7 @@ impl Generation {
                         source.loaded().await;
                     }
                 };
-                // What has not loaded by then is served when it has.
+                // Sources that miss the timeout are served once they have loaded.
                 drop(tokio::time::timeout(load_timeout, all).await);
                 clusters::wait_until_settled(&next.retained.clusters, &self.retained.clusters)
                     .await;
@@ -87,8 +85,8 @@ impl Generation {
         }
     }
 
-    /// Makes `next` the current generation, once its listeners are served:
-    /// ends what it does not use.
+    /// Makes `next` the current generation and stops everything that it does not reuse. Call this
+    /// once its listeners are served.
     pub(crate) fn hand_over(&mut self, next: PendingGeneration, parts: &SharedServices) {
         let PendingGeneration {
             retained,
@@ -144,7 +142,7 @@ impl Generation {
         }
     }
 
-    /// Has the public address found in this way from now on, or not at all.
+    /// Reconfigures public address discovery, or stops it if `settings` is `None`.
     fn configure_public_address(&self, settings: Option<&WanSettings>, parts: &SharedServices) {
         let wan = &parts.sources.wan;
         wan.configure(settings, &parts.tasks, &parts.stop);
@@ -161,8 +159,7 @@ impl Generation {
             .spawn(self.stop.clone().run_until_cancelled_owned(work));
     }
 
-    /// Makes readiness wait for what is new in `next`, which is served from now
-    /// on.
+    /// Delays readiness until the new sources, zones and cluster members of `next` have loaded.
     pub(crate) fn gate_readiness(&self, next: &PendingGeneration, parts: &SharedServices) {
         for source in next.retained.sources.all() {
             source.gate_readiness(&parts.sources);
@@ -172,7 +169,7 @@ impl Generation {
         clusters::gate_readiness(next, before, &parts.sources.readiness, &parts.stop);
     }
 
-    /// Ends what was started for a generation that will not be.
+    /// Stops everything that was started for a generation that will not be activated.
     pub(crate) async fn discard(&self, next: PendingGeneration, parts: &SharedServices) {
         next.stop.cancel();
         for source in next.retained.sources.into_vec() {
@@ -181,19 +178,19 @@ impl Generation {
         clusters::discard(next.retained.clusters, &self.retained.clusters).await;
     }
 
-    /// Tells other members that this server ends.
+    /// Leaves all clusters, announcing the shutdown to the other members.
     pub(crate) async fn leave(&self) {
         for running in &self.retained.clusters {
             running.cluster.leave().await;
         }
     }
 
-    /// Waits until a member ends, although nobody told it to.
+    /// Waits until a cluster member stops unexpectedly.
     pub(crate) async fn wait_for_member_failure(&self) {
         clusters::wait_for_failure(&self.retained.clusters).await;
     }
 
-    /// Logs the errors that were being counted.
+    /// Logs the errors counted in open `consolidate` windows.
     pub(crate) fn flush_errors(&self) {
         for reporter in &self.reporters {
             reporter.flush();

@@ -1,4 +1,4 @@
-//! From the server's events to the `log`, `dnstap` and `errors` directives.
+//! Connects the server's query and error hooks to the `log`, `dnstap` and `errors` directives.
 
 use portolan_config as config;
 use portolan_dnstap::DnstapOutputs;
@@ -10,32 +10,30 @@ use portolan_telemetry::query_log::{QueryLogEntry, QueryLogFormat, ResponseClass
 
 use crate::dnstap::DnstapLogger;
 
-/// All that is told of each query of a server block.
+/// The query loggers of a server block, each of which receives every query.
 pub(crate) struct QueryLogs(Vec<Box<dyn QueryLog>>);
 
-/// The `log` directives of a server block.
+/// The query logger for the `log` directives of a server block.
 struct RuleLogger {
-    /// The first rule that is about a name decides.
+    /// The rules in order. The first one that matches the name applies.
     rules: Vec<LogRule>,
 }
 
 /// One `log` directive.
 struct LogRule {
-    /// Names it is about, with all below them.
+    /// The names that the rule applies to, including their subdomains.
     names: Vec<Name>,
-    /// Its line.
+    /// The format of the log line.
     template: QueryLogFormat,
-    /// The responses it is for; none for all.
+    /// The response classes to log. Empty means all.
     classes: Vec<ResponseClass>,
 }
 
-/// The `errors` directive of a server block.
+/// The error hook for the `errors` directive of a server block.
 pub(crate) struct ErrorHook(pub(crate) std::sync::Arc<ErrorReporter>);
 
-// === impl QueryLogs ===
-
 impl QueryLogs {
-    /// Those of a block; `None` if it has none.
+    /// Opens the query loggers of a block. Returns `None` if it has none.
     pub(crate) fn open(
         block: &config::ServerBlock,
         outputs: &mut DnstapOutputs,
@@ -59,15 +57,12 @@ impl QueryLog for QueryLogs {
     }
 }
 
-// === impl Log ===
-
 impl RuleLogger {
-    /// Reads those of a block.
     fn new(block: &config::ServerBlock) -> Self {
         let view = Some(block.view_name()).filter(|name| !name.is_empty());
         let rules = block.log.iter().map(|rule| LogRule {
             names: rule.names.clone(),
-            // It is the same for every query of the block.
+            // The view name is constant for the block, so substitute it once.
             template: QueryLogFormat::parse(
                 &rule.format.replace("{/view/name}", view.unwrap_or("-")),
             ),
@@ -93,7 +88,7 @@ impl QueryLog for RuleLogger {
     }
 }
 
-/// The classes that a rule is for, none meaning all.
+/// Returns the response classes that a rule logs. Empty means all.
 fn classes(rule: &config::LogRule) -> Vec<ResponseClass> {
     if rule.classes.contains(&config::ResponseClass::All) {
         return Vec::new();
@@ -109,7 +104,7 @@ fn classes(rule: &config::LogRule) -> Vec<ResponseClass> {
         .collect()
 }
 
-/// What kind of response an event is about.
+/// Classifies the response of an event.
 fn response_type(event: &QueryEvent<'_>) -> ResponseType {
     let message = Message::parse(event.response.to_vec()).ok();
     let has = |section: Section, rtype: Option<Rtype>| {
@@ -164,8 +159,6 @@ fn emit(template: &QueryLogFormat, event: &QueryEvent<'_>, response: ResponseTyp
     query_log::emit(template, &record);
 }
 
-// === impl Errors ===
-
 impl ErrorLog for ErrorHook {
     fn report(&self, query: &Query<'_>, rcode: Rcode, reason: &str) {
         self.0.report(&QueryFailure {
@@ -177,13 +170,13 @@ impl ErrorLog for ErrorHook {
     }
 }
 
-/// Reports errors as an `errors` directive says.
+/// Builds the error reporter for an `errors` directive.
 pub(crate) fn reporter(directive: &config::ErrorLog) -> ErrorReporter {
     let rules = directive.consolidate.iter().filter_map(|rule| {
         let rule = &rule.value;
         Some(ConsolidateRule {
             period: rule.period,
-            // The pattern compiled when the configuration was read.
+            // The pattern was already validated when the configuration was loaded.
             pattern: portolan_expression::compile_regex(&rule.pattern).ok()?,
             level: match rule.level {
                 config::ReportLevel::Error => ErrorLogLevel::Error,

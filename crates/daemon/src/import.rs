@@ -1,4 +1,4 @@
-//! `portolan import`: a Corefile from the command line of another server.
+//! `portolan import a-healthy-dns`: generates a Corefile from that server's command line.
 
 use std::net::IpAddr;
 
@@ -12,7 +12,7 @@ use crate::cli::AHealthyDnsArgs;
 use crate::dnssec::KeyFiles;
 use crate::terminal::print_error;
 
-/// The Corefile that does what the flags say. Its warnings go to standard error.
+/// Returns the Corefile equivalent to the flags, and prints its warnings to standard error.
 pub(crate) fn corefile(flags: &AHealthyDnsArgs) -> anyhow::Result<String> {
     let zone = name(&flags.hosted_zone).context("--hosted-zone")?;
     let aliases = parse_names(&flags.alias_zones).context("--alias-zones")?;
@@ -64,8 +64,6 @@ pub(crate) fn corefile(flags: &AHealthyDnsArgs) -> anyhow::Result<String> {
     Ok(text)
 }
 
-// === impl HealthyFlags ===
-
 impl AHealthyDnsArgs {
     /// Returns the lines that sign the zone with the key of a-healthy-dns, if it has one.
     fn dnssec(&self, zone: &str) -> anyhow::Result<Vec<String>> {
@@ -98,7 +96,7 @@ impl AHealthyDnsArgs {
         ])
     }
 
-    /// The lines of one pool.
+    /// Returns the Corefile lines of one `pool` directive.
     fn pool(&self, owner: &str, entry: &Value) -> anyhow::Result<Vec<String>> {
         let mut keys = entry
             .as_object()
@@ -123,7 +121,7 @@ impl AHealthyDnsArgs {
             }
         }
         let mut lines = vec![format!("    pool {} {{", name(owner)?)];
-        // On a line of its own, a host name such as `backup` is not taken for a property.
+        // On a line of its own, a host name such as `backup` cannot be mistaken for a property.
         let is_address = |it: &String| it.parse::<IpAddr>().is_ok();
         let groups = addresses.chunk_by(|one, next| is_address(one) && is_address(next));
         lines.extend(groups.map(|group| format!("        target {}", group.join(" "))));
@@ -145,7 +143,8 @@ impl AHealthyDnsArgs {
     }
 }
 
-/// Warns if the key cannot be used. That is no error, because the path may be one in a container.
+/// Warns if the key cannot be used. This is not an error, because the path may refer to a
+/// container's file system.
 fn check_key(config: &ValidatedConfig) {
     for dnssec in config.blocks.iter().filter_map(|it| it.dnssec.as_ref()) {
         for error in dnssec
@@ -160,7 +159,8 @@ fn check_key(config: &ValidatedConfig) {
     }
 }
 
-/// Returns an address or a host name as a Corefile has it.
+/// Normalizes an address or a host name for a `target` line. Returns `None` if it is not a valid
+/// target.
 fn target(text: &str) -> Option<String> {
     // a-healthy-dns reads the numbers of an IPv4 address as decimal, even with leading zeros.
     let octets: Option<Vec<u8>> = text.split('.').map(|it| it.parse().ok()).collect();
@@ -175,7 +175,6 @@ fn target(text: &str) -> Option<String> {
     }
 }
 
-/// Reads JSON.
 fn parse_json(text: &str) -> anyhow::Result<Value> {
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
         let position = format!("line {}, column {}", error.line(), error.column());
@@ -183,7 +182,7 @@ fn parse_json(text: &str) -> anyhow::Result<Value> {
     })
 }
 
-/// Reads a list of names.
+/// Parses a JSON list of names.
 fn parse_names(text: &str) -> anyhow::Result<Vec<String>> {
     let remedy = r#"write a list of names, such as '["example.org"]'"#;
     parse_json(text)
@@ -195,7 +194,7 @@ fn parse_names(text: &str) -> anyhow::Result<Vec<String>> {
         .collect()
 }
 
-/// A name as a Corefile has it; `@.ZONE` is the zone itself.
+/// Normalizes a name for a Corefile. `@.ZONE` means the zone itself.
 fn name(text: &str) -> anyhow::Result<String> {
     let name = Name::from_host(text.trim().trim_start_matches("@."))
         .map_err(|error| anyhow!("{text:?}: {error}"))?;

@@ -1,5 +1,5 @@
-//! The commands `explain`, `records`, `upstreams` and `status`: they ask a running server, and show what
-//! it says.
+//! The commands `explain`, `records`, `upstreams` and `status`, which query a running server and
+//! print its response.
 
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
@@ -19,19 +19,19 @@ use crate::cli::{ExplainArgs, RecordsArgs, ServerArgs, ServerOptions, StatusArgs
 use crate::terminal::{is_plain, print, print_error};
 use crate::url::escaped;
 
-/// How often `status --wait` asks.
+/// The polling interval of `status --wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// No server is there to be asked.
+/// The exit code when no server is reachable.
 const EXIT_NO_SERVER: u8 = 3;
 
-/// All is not well.
+/// The exit code when the server reports a problem.
 pub(crate) const EXIT_DEGRADED: u8 = 4;
 
-/// There are no records.
+/// The exit code when there are no records.
 const EXIT_NO_RECORDS: u8 = 5;
 
-/// `portolan explain`.
+/// Runs `portolan explain`.
 pub(crate) fn explain(options: &ServerOptions, args: &ExplainArgs) -> ExitCode {
     let client = args.client.map(|client| client.to_string());
     let path = api_path(
@@ -52,7 +52,7 @@ pub(crate) fn explain(options: &ServerOptions, args: &ExplainArgs) -> ExitCode {
     }))
 }
 
-/// `portolan records`.
+/// Runs `portolan records`.
 pub(crate) fn records(options: &ServerOptions, args: &RecordsArgs) -> ExitCode {
     let state = args.hidden.then(|| "hidden".to_owned());
     let limit = "1000".to_owned();
@@ -72,7 +72,7 @@ pub(crate) fn records(options: &ServerOptions, args: &RecordsArgs) -> ExitCode {
         anyhow::Ok((parse_response::<ListPage<RecordItem>>(&body)?, body))
     };
     finish(page(args.after.as_ref()).and_then(|(mut list, body)| {
-        // Programs take page after page themselves.
+        // With `--json`, the caller handles pagination.
         while let Some(next) = list.next.take().filter(|_| !args.asker.json) {
             let (more, _) = page(Some(&next))?;
             list.items.extend(more.items);
@@ -90,7 +90,7 @@ pub(crate) fn records(options: &ServerOptions, args: &RecordsArgs) -> ExitCode {
     }))
 }
 
-/// `portolan upstreams`.
+/// Runs `portolan upstreams`.
 pub(crate) fn upstreams(options: &ServerOptions, server: &ServerArgs) -> ExitCode {
     let limit = "1000".to_owned();
     let path = api_path("upstreams", &[("limit", Some(&limit))]);
@@ -106,7 +106,7 @@ pub(crate) fn upstreams(options: &ServerOptions, server: &ServerArgs) -> ExitCod
     }))
 }
 
-/// Upstreams in columns.
+/// Formats the upstreams as a table.
 pub(crate) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
     let head = ["ADDRESS", "STATE", "ROUND-TRIP", "FAILURES"].map(str::to_owned);
     let rows = list.items.iter().map(|upstream| {
@@ -125,7 +125,7 @@ pub(crate) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
     table(&rows)
 }
 
-/// `portolan status`.
+/// Runs `portolan status`.
 #[expect(
     clippy::disallowed_methods,
     reason = "whoever waits for a server does nothing else"
@@ -149,12 +149,12 @@ pub(crate) fn status(options: &ServerOptions, args: &StatusArgs) -> ExitCode {
     }
 }
 
-/// Asks a server for `path`.
+/// Sends a `GET` request for `path` to the selected server, and returns the body.
 fn fetch(options: &ServerOptions, server: &ServerArgs, path: &str) -> anyhow::Result<String> {
     AdminTarget::find(options, server.at.as_deref())?.get(path)
 }
 
-/// The exit code of a command, and why it failed.
+/// Converts a command's result to an exit code, printing the error if there is one.
 pub(crate) fn finish(result: anyhow::Result<u8>) -> ExitCode {
     match result {
         Ok(code) => ExitCode::from(code),
@@ -168,13 +168,13 @@ pub(crate) fn finish(result: anyhow::Result<u8>) -> ExitCode {
     }
 }
 
-/// Reads what the server says.
+/// Parses a JSON response from the server.
 pub(crate) fn parse_response<T: DeserializeOwned>(body: &str) -> anyhow::Result<T> {
     serde_json::from_str(body)
         .context("cannot parse the server's response; it may run a different version")
 }
 
-/// A path of the API with its parameters, those that have a value.
+/// Builds an API path with a query string of the parameters that have a value.
 fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> String {
     let given = parameters
         .iter()
@@ -186,8 +186,8 @@ fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> String {
     )
 }
 
-/// Prints what the server says: its own words for programs, lines for people. The first one
-/// is the headline. What others have written is text, whatever a terminal would make of it.
+/// Prints `body` with `--json`, otherwise `lines` with the first one in bold. Control characters in
+/// the lines are escaped, because they may come from untrusted sources.
 pub(crate) fn show(server: &ServerArgs, body: &str, lines: Vec<String>) {
     if server.json {
         return print(body);

@@ -1,8 +1,7 @@
-//! Composition root: the command line, wiring, signals, reload and drain.
+//! The composition root: the command line, wiring, signals, reload and drain.
 //!
-//! [`main`] is the program. What it is made of is in the other crates; here
-//! the configuration is turned into what they want to be told
-//! ([`generation`]), and the whole is kept running ([`run`]).
+//! [`main`] is the program's entry point. The components are in the other crates. This crate builds
+//! them from the configuration ([`generation`]) and keeps them running ([`run`]).
 
 #![forbid(unsafe_code)]
 
@@ -65,8 +64,8 @@ use crate::admin_client::{send_request, send_request_with_fallback};
 use crate::cli::{Cli, Command, DnssecAction, ImportCommand};
 use crate::terminal::{print, print_error};
 
-/// Runs the program with the arguments of the process. A server calls `settled` once, when its
-/// start is over.
+/// Runs the program with the process's arguments. When running as a server, calls `on_started` once
+/// after startup has finished.
 pub fn main(on_started: fn()) -> ExitCode {
     if let Some(advice) = external_dns_docker::advice(std::env::args_os()) {
         print_error(&advice);
@@ -75,7 +74,7 @@ pub fn main(on_started: fn()) -> ExitCode {
     let cli = match Cli::parse_args(std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) => {
-            // Without a reader there is nobody to tell.
+            // If printing fails, there is no other way to report the error.
             drop(error.print());
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
@@ -172,7 +171,7 @@ pub fn main(on_started: fn()) -> ExitCode {
     }
 }
 
-/// Tells the operator what went wrong, and the shell whether it did.
+/// Prints the error, if any, and converts the result to an exit code.
 fn report(result: anyhow::Result<()>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -12,54 +12,51 @@ use crate::cli::ServerOptions;
 
 pub(crate) use self::secrets::redact;
 
-/// Where the configuration comes from.
+/// The source of the configuration text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ConfigOrigin {
-    /// A Corefile.
+    /// The path of a Corefile.
     Corefile(String),
-    /// A file in TOML.
+    /// The path of a TOML file.
     Toml(String),
-    /// Standard input, read once.
+    /// The text of standard input, which is read only once.
     Stdin(String),
-    /// The one that is built in.
+    /// The built-in configuration.
     BuiltIn,
 }
 
-/// A configuration that cannot be used.
+/// An error from reading or validating the configuration.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LoadError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("loading Caddyfile via flag: open {path}: {}{}", io_text(.reason), looked_in(.path))]
     Read {
-        /// The file.
         path: String,
-        /// Why not.
         reason: std::io::Error,
     },
-    /// It has mistakes.
+    /// The configuration contains errors.
     #[error("{}", format_errors(.0))]
     Invalid(config::ConfigErrors),
 }
 
-/// Name by which CoreDNS knows standard input.
+/// The `-conf` value that means standard input, as in CoreDNS.
 const STDIN: &str = "stdin";
 
-/// What standard input is called in errors.
+/// The path shown for standard input in error messages.
 const STDIN_PATH: &str = "/dev/stdin";
 
-/// The Corefile that is used if it is there and nothing else was said.
+/// The Corefile that is loaded if it exists and no flag names another.
 const DEFAULT_FILE: &str = "Corefile";
 
-/// Files that people take for [`DEFAULT_FILE`].
+/// File names that users mistake for [`DEFAULT_FILE`].
 const SIMILAR_FILES: [&str; 4] = ["corefile", "CoreFile", "Corefile.txt", "portolan.toml"];
 
-/// Most octets of a configuration file.
+/// The maximum size of a configuration file, in bytes.
 const MAX_FILE_SIZE: u64 = 16 << 20;
 
-// === impl Origin ===
-
 impl ConfigOrigin {
-    /// Where the options say to look.
+    /// Determines the origin from the command-line options, reading standard input if they select
+    /// it.
     pub(crate) fn find(options: &ServerOptions) -> Result<Self, LoadError> {
         if let Some(path) = &options.config {
             return Ok(Self::Toml(path.clone()));
@@ -72,7 +69,7 @@ impl ConfigOrigin {
         }
     }
 
-    /// A file by its name.
+    /// Returns the origin for a path: TOML if it ends in `.toml`, otherwise a Corefile.
     pub(crate) fn from_path(path: &str) -> Self {
         if Path::new(path)
             .extension()
@@ -84,7 +81,7 @@ impl ConfigOrigin {
         }
     }
 
-    /// The file it is read from, each time anew.
+    /// Returns the file that is read again on each load, or `None` if the text is fixed.
     pub(crate) fn path(&self) -> Option<&Path> {
         match self {
             Self::Corefile(path) | Self::Toml(path) => Some(Path::new(path)),
@@ -111,7 +108,7 @@ impl ConfigOrigin {
         .map_err(LoadError::Invalid)
     }
 
-    /// Reads the configuration and writes it in its other form.
+    /// Reads the configuration and converts it from Corefile to TOML or back.
     pub(crate) fn convert(&self, port: Option<u16>) -> Result<ConvertedConfig, LoadError> {
         let options = config::LoadOptions {
             default_port: port,
@@ -139,12 +136,12 @@ impl fmt::Display for ConfigOrigin {
     }
 }
 
-/// The variables of this process.
+/// The environment variables of this process.
 struct ProcessEnvironment;
 
 impl Environment for ProcessEnvironment {
     fn value(&self, name: &str) -> Option<String> {
-        // What is not UTF-8 must not count as unset: it may be a secret.
+        // A value that is not UTF-8 must not be treated as unset: it may be a secret.
         std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
     }
 
@@ -172,8 +169,8 @@ fn unread_file() -> Option<config::ConfigWarning> {
     })
 }
 
-/// Every mistake, each followed by the doubts about its line, which may be why
-/// it is one: a variable that is not set.
+/// Formats each error, followed by the warnings on the same line, which may explain it (an unset
+/// variable, for example).
 fn format_errors(errors: &config::ConfigErrors) -> String {
     let mut lines: Vec<String> = Vec::new();
     for error in errors.iter() {
@@ -201,8 +198,8 @@ fn read(path: &str) -> Result<String, LoadError> {
         })
 }
 
-/// Reads standard input. Its descriptor is there already: opening its path
-/// would take permissions, and fails for a socket.
+/// Reads standard input through its open descriptor. Opening its path would need permissions, and
+/// fails for a socket.
 fn read_stdin() -> Result<String, LoadError> {
     read_text(std::io::stdin().lock()).map_err(|reason| LoadError::Read {
         path: STDIN_PATH.to_owned(),
@@ -210,12 +207,12 @@ fn read_stdin() -> Result<String, LoadError> {
     })
 }
 
-/// Reads a text, up to [`MAX_FILE`].
+/// Reads a text of at most `MAX_FILE_SIZE` bytes.
 fn read_text(source: impl std::io::Read) -> std::io::Result<String> {
     portolan_text::file::read_to_limit(source, MAX_FILE_SIZE).map(config::decode_config_text)
 }
 
-/// Where a relative path was looked for.
+/// Returns an error suffix that names the working directory if `path` is relative.
 fn looked_in(path: &str) -> String {
     match std::env::current_dir() {
         Ok(directory) if Path::new(path).is_relative() => {
@@ -225,7 +222,7 @@ fn looked_in(path: &str) -> String {
     }
 }
 
-/// An I/O error in Go's words, which scripts look for.
+/// Formats an I/O error in Go's wording, which existing scripts match on.
 fn io_text(error: &std::io::Error) -> String {
     match error.kind() {
         std::io::ErrorKind::NotFound => "no such file or directory".to_owned(),

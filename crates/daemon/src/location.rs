@@ -1,4 +1,5 @@
-//! Where the configuration asks for what only the running system can refuse.
+//! Configuration locations for errors that show only at run time, such as a port that cannot be
+//! opened.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,33 +9,31 @@ use portolan_config::{Located, SourcePosition};
 use portolan_server::ListenAddr;
 use portolan_telemetry::admin;
 
-/// A directive, or the key of a server block, and where it stands.
+/// The position of a directive or a server block key in the configuration, displayed as an error
+/// prefix.
 #[derive(Clone, Debug)]
 pub(crate) struct ConfigLocation {
-    /// The directive; none for a key.
+    /// The name of the directive, or `None` for a server block key.
     directive: Option<&'static str>,
-    /// Where it stands.
     position: SourcePosition,
 }
 
-/// Who asks for each address that is listened on.
+/// The configuration location that requested each listen address, used to explain bind errors.
 #[derive(Debug, Default)]
 pub(crate) struct ListenerLocations {
-    /// Of the DNS listeners: a `bind`, or a key.
+    /// The `bind` directive or server block key of each DNS listener.
     listeners: BTreeMap<ListenAddr, ConfigLocation>,
-    /// Of the admin endpoints, by address as typed.
+    /// The directive of each admin endpoint, by its address as written.
     endpoints: BTreeMap<String, ConfigLocation>,
 }
 
-// === impl Place ===
-
 impl ConfigLocation {
-    /// A directive.
+    /// Returns the location of a directive.
     pub(crate) fn directive<T>(directive: &'static str, written: &Located<T>) -> Self {
         Self::at(directive, &written.position)
     }
 
-    /// A directive that stands there.
+    /// Returns the location of a directive at `position`.
     pub(crate) fn at(directive: &'static str, position: &SourcePosition) -> Self {
         Self {
             directive: Some(directive),
@@ -42,7 +41,7 @@ impl ConfigLocation {
         }
     }
 
-    /// The key of a server block.
+    /// Returns the location of a server block key.
     pub(crate) fn block_key<T>(key: &Located<T>) -> Self {
         Self {
             directive: None,
@@ -60,20 +59,18 @@ impl fmt::Display for ConfigLocation {
     }
 }
 
-// === impl Askers ===
-
 impl ListenerLocations {
-    /// Notes who asks for a DNS listener; the first is the one that is told.
+    /// Records the location that requests a DNS listener. Only the first is kept.
     pub(crate) fn add_listener(&mut self, addr: ListenAddr, location: ConfigLocation) {
         self.listeners.entry(addr).or_insert(location);
     }
 
-    /// Notes who asks for an admin endpoint; the first is the one that is told.
+    /// Records the location that requests an admin endpoint. Only the first is kept.
     pub(crate) fn add_endpoint(&mut self, addr: &str, location: ConfigLocation) {
         self.endpoints.entry(addr.to_owned()).or_insert(location);
     }
 
-    /// A DNS listener that cannot be opened: who asks for it, and the remedy.
+    /// Builds the error for a DNS listener that cannot be opened, with its location and a remedy.
     pub(crate) fn dns_error(&self, error: &portolan_server::BindError) -> anyhow::Error {
         let port = error.addr.port;
         let remedy = remedy(
@@ -89,7 +86,7 @@ impl ListenerLocations {
         )
     }
 
-    /// An admin endpoint that cannot be opened: who asks for it, and the
+    /// Builds the error for an admin endpoint that cannot be opened, with its location and a
     /// remedy.
     pub(crate) fn admin_error(&self, error: admin::AdminBindError) -> anyhow::Error {
         let addr = error.addr().unwrap_or_default();
@@ -110,7 +107,7 @@ impl ListenerLocations {
     }
 }
 
-/// An error with its place before it and its remedy after it.
+/// Formats an error with its location before it and its remedy after it.
 fn located_error(
     location: Option<&ConfigLocation>,
     error: fmt::Arguments<'_>,
@@ -122,8 +119,8 @@ fn located_error(
     }
 }
 
-/// What to do about a port that cannot be had, in lines of its own. `another`
-/// is how to take another port.
+/// Returns advice, on separate lines, for a port that cannot be opened. `another` explains how to
+/// choose a different port.
 fn remedy(kind: ErrorKind, port: &str, another: &str) -> String {
     match kind {
         ErrorKind::PermissionDenied => format!(

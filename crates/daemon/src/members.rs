@@ -1,4 +1,4 @@
-//! `portolan members` and `/members`: who is in the cluster.
+//! `portolan members` and `/members`: list the members of the cluster.
 
 use std::future::ready;
 
@@ -11,10 +11,10 @@ use portolan_telemetry::admin::{
 
 use crate::clusters::ActiveClusters;
 
-/// Where a server tells it.
+/// The path of the members endpoint.
 pub(crate) const PATH: &str = "/members";
 
-/// The admin endpoint that tells who is in `clusters`.
+/// Returns the admin route that lists the members of `clusters`.
 pub(crate) fn route(clusters: ActiveClusters) -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::Health,
@@ -28,12 +28,11 @@ pub(crate) fn route(clusters: ActiveClusters) -> AdminRoute {
     }
 }
 
-/// Members as JSON.
 fn to_json(members: &[MemberStatus]) -> String {
     serde_json::to_string(members).unwrap_or_else(|_| "[]".to_owned())
 }
 
-/// What the operator is shown of it: the JSON itself, or a table.
+/// Formats the server's response for the user: the JSON itself, or a table.
 pub(crate) fn format_members(document: String, json: bool) -> anyhow::Result<String> {
     let members: Vec<MemberStatus> = serde_json::from_str(&document)
         .context("the server did not return a valid list of members")?;
@@ -49,7 +48,6 @@ pub(crate) fn format_members(document: String, json: bool) -> anyhow::Result<Str
     Ok(table(&rows).join("\n"))
 }
 
-/// One line of the table.
 fn row(member: &MemberStatus) -> [String; 6] {
     [
         member.name.clone(),
@@ -65,7 +63,6 @@ fn row(member: &MemberStatus) -> [String; 6] {
 mod tests {
     use super::*;
 
-    /// A member with a name and so many records.
     fn member(name: &str, records: usize) -> MemberStatus {
         MemberStatus {
             id: format!("{name}#0000000000000001"),

@@ -1,17 +1,16 @@
-//! How much memory the process may have.
+//! Determines the memory limit of the process.
 //!
-//! A container has less than its host, and is killed when it takes more. The
-//! limits are those of its control groups, of either version; a group is
-//! within another, whose limit holds as well.
+//! A container may have less memory than its host, and is killed if it exceeds its limit. The limit
+//! comes from cgroups v1 or v2. Cgroups are nested, and the limits of all ancestors apply too.
 
 use std::fs;
 use std::path::Path;
 
-/// Where control groups are.
+/// The mount point of the cgroup file system.
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 
-/// Octets of memory that the process may have: the least limit of its control
-/// groups, or what the machine has. `None` if nobody says.
+/// Returns the memory available to the process, in bytes: the lowest cgroup limit or the machine's
+/// total memory. Returns `None` if neither can be read.
 pub(crate) fn limit() -> Option<u64> {
     let cgroup_bytes = fs::read_to_string("/proc/self/cgroup")
         .ok()
@@ -22,8 +21,8 @@ pub(crate) fn limit() -> Option<u64> {
     cgroup_bytes.into_iter().chain(machine_bytes).min()
 }
 
-/// The least limit of the groups in the form of /proc/PID/cgroup
-/// (`cgroups(7)`).
+/// Returns the lowest limit of the cgroups listed in `groups`, which has the format of
+/// /proc/PID/cgroup (`cgroups(7)`).
 fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
     let mut lowest: Option<u64> = None;
     for line in groups.lines() {
@@ -38,8 +37,7 @@ fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
         } else {
             continue;
         };
-        // A container may see the path of the host, and its own group at the
-        // root.
+        // A container may see the host's path, while its own cgroup is mounted at the root.
         let group = Path::new(path.trim_start_matches('/'));
         for group in group.ancestors() {
             let limit = fs::read_to_string(root.join(group).join(file))
@@ -51,7 +49,7 @@ fn cgroup_limit(groups: &str, root: &Path) -> Option<u64> {
     lowest
 }
 
-/// What the machine has, in the form of /proc/meminfo.
+/// Parses the machine's total memory in bytes from the text of /proc/meminfo.
 fn total_memory(text: &str) -> Option<u64> {
     let line = text
         .lines()
@@ -91,7 +89,7 @@ mod tests {
                 ],
                 Some(600),
             ),
-            // The path is that of the host, the group is not.
+            // The path is the host's, but the container's cgroup is mounted at the root.
             (
                 "4:memory:/docker/1\n",
                 &[("memory/memory.limit_in_bytes", "500\n")],

@@ -1,8 +1,8 @@
-//! The network that this host is in, followed: what names point to, and who is
-//! a neighbor.
+//! Tracks this host's network: its own addresses, which names point to, and which clients are
+//! neighbors.
 //!
-//! It is looked at every second. That takes some 100 µs, needs no notification
-//! that may be lost, and sees the same in every kind of container.
+//! The interfaces are polled every second. A poll takes about 100 µs, cannot miss a notification,
+//! and works the same in every kind of container.
 
 mod lost;
 
@@ -23,28 +23,25 @@ use tokio_util::task::TaskTracker;
 use self::lost::LostAddresses;
 use crate::addresses;
 
-/// The network of this host, as it changes. Clones are the same.
+/// A handle to the current addresses and networks of this host. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct NetworkMonitor {
-    /// The addresses that others reach this host by.
+    /// The addresses at which other hosts reach this host.
     addresses: watch::Receiver<Vec<IpAddr>>,
-    /// Who is in one network with it.
+    /// The clients that share a network with this host.
     neighbors: NeighborNetworks,
-    /// All networks that it is in.
+    /// All networks that this host is attached to.
     networks: HostNetworks,
-    /// The addresses that it has had and lost, without those in `bound`.
+    /// The addresses that this host has lost, except those in `bound`.
     lost: watch::Receiver<BTreeSet<IpAddr>>,
     /// The addresses that `bind` names. They may move between hosts, as with keepalived.
     bound: watch::Sender<BTreeSet<IpAddr>>,
 }
 
-/// How often the host is looked at.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-// === impl Network ===
-
 impl NetworkMonitor {
-    /// Looks at the network, and goes on to do so until `stop`.
+    /// Reads the network state, and spawns a task that polls it until `stop` is cancelled.
     pub(crate) fn spawn(tasks: &TaskTracker, stop: CancellationToken) -> Self {
         let (neighbors, networks) = (NeighborNetworks::default(), HostNetworks::default());
         let mut host_ips = HostIps::default();
@@ -80,8 +77,8 @@ impl NetworkMonitor {
         network
     }
 
-    /// The addresses that others reach this host by; none as long as there are
-    /// none.
+    /// Returns the addresses at which other hosts reach this host. The list is empty until there is
+    /// one.
     pub(crate) fn addresses(&self) -> watch::Receiver<Vec<IpAddr>> {
         self.addresses.clone()
     }
@@ -91,7 +88,7 @@ impl NetworkMonitor {
         self.lost.clone()
     }
 
-    /// Records the addresses that `bind` names in the configuration in effect.
+    /// Records the addresses that `bind` names in the active configuration.
     pub(crate) fn set_bound(&self, config: &ValidatedConfig) {
         let binds = config.blocks.iter().flat_map(|block| &block.bind);
         let targets = binds.flat_map(|bind| &bind.value.addresses);
@@ -102,20 +99,21 @@ impl NetworkMonitor {
         self.bound.send_replace(bound.collect());
     }
 
-    /// Who is in one network with this host.
+    /// Returns the set of clients that share a network with this host.
     pub(crate) fn neighbors(&self) -> NeighborNetworks {
         self.neighbors.clone()
     }
 
-    /// All networks that this host is in.
+    /// Returns all networks that this host is attached to.
     pub(crate) fn networks(&self) -> HostNetworks {
         self.networks.clone()
     }
 }
 
-/// Brings the networks of this host up to date, and returns its addresses.
+/// Updates `neighbors` and `networks` from the interfaces, and returns the host's addresses, or
+/// `None` if they cannot be listed.
 fn update(neighbors: &NeighborNetworks, networks: &HostNetworks) -> Option<BTreeSet<IpAddr>> {
-    // Where the system does not tell, they stay as they are.
+    // If the interfaces cannot be listed, keep the previous state.
     let interfaces = addresses::interfaces().ok()?;
     neighbors.set(&interfaces);
     let network = |own: &HostInterfaceAddress| IpNet::new(own.address, own.prefix).ok();
@@ -123,7 +121,6 @@ fn update(neighbors: &NeighborNetworks, networks: &HostNetworks) -> Option<BTree
     Some(interfaces.iter().map(|own| own.address).collect())
 }
 
-/// The time.
 fn now() -> std::time::Instant {
     Instant::now().into_std()
 }

@@ -1,5 +1,5 @@
-//! What a server block has around its local names and its upstreams. Each directive that
-//! guards, answers or changes answers has a module of its own here.
+//! Builds the query filters, stages and response filters that a server block runs around its local
+//! names and upstreams. Each such directive has its own submodule.
 
 pub(crate) mod acl;
 mod any;
@@ -41,55 +41,52 @@ pub(crate) use self::transfer::TransferServices;
 pub(crate) use self::tsig::keys;
 pub(crate) use self::zones::{LocalNames, ZoneServices, check as check_zones};
 
-/// The guards, stages and finishers of a block, each in the order in which they have
-/// their turn.
+/// The query filters, stages and response filters of a server block, each in execution order.
 pub(crate) struct BlockPipeline {
-    /// Which queries are for the block.
+    /// The condition that selects the queries for this block.
     pub(crate) view: ViewConditions,
-    /// What sees a question first.
+    /// The filters that run before any stage.
     query_filters: Vec<FilterFactory<dyn QueryFilter>>,
-    /// What answers before the local names.
+    /// The stages that run before the local names.
     pub(crate) first: Vec<Arc<dyn Stage>>,
-    /// What answers behind `hosts`.
+    /// The zone stages, which run after `hosts`.
     pub(crate) zones: Vec<Arc<dyn Stage>>,
-    /// Its zones, for people.
+    /// The block's zones, for the console.
     pub(crate) active_zones: ActiveZones,
-    /// What answers behind the upstreams.
+    /// The stages that run after the upstreams.
     pub(crate) last: Vec<Arc<dyn Stage>>,
-    /// What sees the response last.
+    /// The filters that modify the response before it is sent.
     response_filters: Vec<FilterFactory<dyn ResponseFilter>>,
-    /// How long a client waits at most.
+    /// The maximum time that a client waits for a response, from the `cancel` directive.
     pub(crate) query_timeout: Option<Duration>,
-    /// What verifies messages.
+    /// The TSIG verifier.
     pub(crate) tsig: Option<Arc<TsigPolicy>>,
-    /// What hands zones over.
+    /// The handler of outgoing zone transfers.
     pub(crate) transfers: Option<Arc<TransferHandler>>,
-    /// What hears that a zone has changed elsewhere.
+    /// The handler of incoming NOTIFY messages.
     pub(crate) notified: Option<Arc<dyn NotifyHandler>>,
 }
 
-/// What blocks have in common that serve zones.
+/// The services and state that a block needs to serve zones.
 pub(crate) struct ZoneContext<'a> {
-    /// What zones come from.
+    /// The services that load zones.
     pub(crate) zones: &'a ZoneServices,
-    /// What transfers share.
+    /// The state shared by all zone transfers.
     pub(crate) transfers: &'a TransferServices,
-    /// The keys of all blocks.
+    /// The TSIG keys of all blocks.
     pub(crate) keys: Arc<TsigKeyring>,
     /// The pools of the block, with the addresses of their host names.
     pub(crate) pools: Vec<SharedPool>,
-    /// Says that the configuration is served.
+    /// Cancelled when the configuration starts serving.
     pub(crate) activated: &'a CancellationToken,
 }
 
-/// Makes a guard or a finisher for a listener, given its name.
+/// A factory that creates a query or response filter for a listener, given the listener's label.
 type FilterFactory<T> = Box<dyn Fn(&str) -> Arc<T>>;
 
-// === impl Pipeline ===
-
 impl BlockPipeline {
-    /// What the directives of a block ask for, whose zones have its `local`
-    /// names. What they follow is followed until `stop`.
+    /// Builds the pipeline from a block's directives, merging the `local` names into its zones.
+    /// Background tasks run until `stop` is cancelled.
     pub(crate) async fn new(
         block: &ServerBlock,
         families: &Families,
@@ -148,7 +145,7 @@ impl BlockPipeline {
         })
     }
 
-    /// The guards for a listener, given its name.
+    /// Creates the query filters for the listener with the given label.
     pub(crate) fn query_filters(&self, listener: &str) -> Vec<Arc<dyn QueryFilter>> {
         self.query_filters
             .iter()
@@ -156,14 +153,14 @@ impl BlockPipeline {
             .collect()
     }
 
-    /// The finishers for a listener, given its name.
+    /// Creates the response filters for the listener with the given label.
     pub(crate) fn response_filters(&self, listener: &str) -> Vec<Arc<dyn ResponseFilter>> {
         let finishers = self.response_filters.iter();
         finishers.map(|filter| filter(listener)).collect()
     }
 }
 
-/// A guard or a finisher that is the same for each listener.
+/// Returns a factory that gives every listener the same filter.
 fn shared_filter<T: ?Sized + 'static>(filter: Arc<T>) -> FilterFactory<T> {
     Box::new(move |_| Arc::clone(&filter))
 }

@@ -1,4 +1,5 @@
-//! The pools in effect: their votes, and `portolan pools`.
+//! Activates the pools of a configuration and their cluster voting, and implements
+//! `portolan pools`.
 
 use std::process::ExitCode;
 
@@ -13,7 +14,8 @@ use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
 use crate::source::{RunningSource, SourceServices};
 use crate::url::escaped;
 
-/// Serves the pools among `sources`. Until `stop` they vote in the first of `clusters`.
+/// Serves the pools among `sources`. They exchange health votes in the first of `clusters` until
+/// `stop` is cancelled.
 pub(crate) fn hand_over(
     sources: &[RunningSource],
     clusters: &[RunningMember],
@@ -45,7 +47,7 @@ pub(crate) fn hand_over(
     }
 }
 
-/// `portolan pools`.
+/// Runs `portolan pools`.
 pub(crate) fn command(options: &ServerOptions, args: &ServerArgs) -> ExitCode {
     finish(
         AdminTarget::find(options, args.at.as_deref()).and_then(|server| {

@@ -1,4 +1,4 @@
-//! Ports that two want.
+//! Detection and explanation of port conflicts.
 
 use std::io;
 use std::io::ErrorKind;
@@ -10,23 +10,22 @@ use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 
 use crate::location::ListenerLocations;
 
-/// Where systemd-resolved listens on many hosts (systemd-resolved.service(8)).
+/// The addresses on which systemd-resolved listens on many hosts (systemd-resolved.service(8)).
 const RESOLVED_STUB_ADDRS: [Ipv4Addr; 2] =
     [Ipv4Addr::new(127, 0, 0, 53), Ipv4Addr::new(127, 0, 0, 54)];
 
-/// The port of DNS.
 const DNS_PORT: u16 = 53;
 
-/// The UDP sockets of this network, as the kernel lists them.
+/// The kernel's list of the UDP sockets in this network namespace.
 const PROC_NET_UDP: &str = "/proc/thread-self/net/udp";
 
-/// Refuses an admin endpoint where DNS is answered over TCP: that is no port that
-/// somebody else may give up.
+/// Rejects an admin endpoint on a TCP port that this server uses for DNS. Unlike a port held by
+/// another process, it will never become free.
 pub(crate) fn check<'a>(
     endpoints: &[AdminEndpoint],
     listeners: impl Iterator<Item = &'a ListenAddr> + Clone,
 ) -> Result<(), admin::AdminBindError> {
-    // The server does without the version endpoint.
+    // The server can run without the version endpoint.
     let needed = endpoints
         .iter()
         .filter(|it| it.serves != EndpointKind::Version);
@@ -49,8 +48,8 @@ pub(crate) fn check<'a>(
     Ok(())
 }
 
-/// A DNS listener that cannot be opened: who asks for it, and the remedy, which is
-/// another one where systemd-resolved has the port.
+/// Returns the error for a DNS listener that cannot be opened, with its configuration location and
+/// a remedy. The remedy is specific if systemd-resolved holds the port.
 pub(crate) fn dns_error(locations: &ListenerLocations, error: &BindError) -> anyhow::Error {
     let described = locations.dns_error(error);
     let is_taken = error.source.kind() == ErrorKind::AddrInUse && error.addr.port == DNS_PORT;
@@ -66,9 +65,8 @@ pub(crate) fn dns_error(locations: &ListenerLocations, error: &BindError) -> any
     described
 }
 
-/// Whether systemd-resolved listens on the port of DNS and nobody else, by the kernel's
-/// list of sockets: each line has a number, and then address and port in hexadecimal
-/// digits.
+/// Returns whether systemd-resolved is the only listener on port 53. `sockets` is the kernel's
+/// list, in which each line has a number followed by the address and port in hexadecimal.
 fn only_resolved_listens(sockets: &str) -> bool {
     let address = |line: &str| {
         let (address, port) = line.split_whitespace().nth(1)?.split_once(':')?;

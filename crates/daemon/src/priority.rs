@@ -1,34 +1,32 @@
-//! Threads that read labels and files yield to those that answer, where they
-//! share a core: a name may come a moment later, an answer may not.
+//! Lowers the priority of the threads that read labels and files, so that query threads win when
+//! they share a core: a name may appear a moment later, but an answer must not.
 //!
-//! Not before anybody is answered, though: the start waits for names a moment
-//! only, and a core may be busy with something else.
+//! The priority is lowered only after startup, because startup waits only briefly for names and the
+//! core may be busy with other work.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use rustix::thread::gettid;
 
-/// By how much they are nicer than others (nice(2)).
+/// The amount added to the nice value of the low-priority threads (nice(2)).
 const NICENESS_INCREMENT: i32 = 10;
 
-/// The threads of a runtime, which yield from some time on.
+/// Tracks the threads of a runtime so that their scheduling priority can be lowered after startup.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LowPriorityThreads(Arc<Mutex<ThreadPriorityState>>);
 
-/// The threads.
+/// The threads of a runtime and their current nice value.
 #[derive(Debug, Default)]
 struct ThreadPriorityState {
-    /// Those that run.
+    /// The IDs of the running threads.
     running: Vec<Pid>,
-    /// How nice they are; nothing as long as they do not yield.
+    /// The threads' nice value, or `None` until their priority is lowered.
     niceness: Option<i32>,
 }
 
-// === impl Yielding ===
-
 impl LowPriorityThreads {
-    /// What each thread calls first.
+    /// Returns the hook that each thread runs when it starts.
     pub(crate) fn on_thread_start(&self) -> impl Fn() + Send + Sync + 'static {
         let threads = self.clone();
         move || {
@@ -41,7 +39,7 @@ impl LowPriorityThreads {
         }
     }
 
-    /// What each thread calls last.
+    /// Returns the hook that each thread runs when it stops.
     pub(crate) fn on_thread_stop(&self) -> impl Fn() + Send + Sync + 'static {
         let threads = self.clone();
         move || {
@@ -49,7 +47,7 @@ impl LowPriorityThreads {
         }
     }
 
-    /// They yield from now on to threads that are as nice as this one.
+    /// Lowers the priority of all current and future threads, relative to the calling thread.
     pub(crate) fn lower_priority(&self) {
         let niceness = getpriority_process(None).unwrap_or(0) + NICENESS_INCREMENT;
         self.with(|threads| {
@@ -60,14 +58,13 @@ impl LowPriorityThreads {
         });
     }
 
-    /// Looks at the threads, alone.
+    /// Runs `action` with the state locked.
     fn with(&self, action: impl FnOnce(&mut ThreadPriorityState)) {
         action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
     }
 }
 
-/// Makes a thread yield.
 fn set_niceness(thread: Pid, niceness: i32) {
-    // A sandbox may forbid it, and then they share as equals.
+    // A sandbox may forbid this, in which case the priorities stay equal.
     let _: Result<_, _> = setpriority_process(Some(thread), niceness);
 }

@@ -1,19 +1,16 @@
-//! From root to an ordinary user, once the ports are open.
+//! Drops root privileges once the ports are open.
 //!
-//! A container that starts as root needs root's rights for two things only:
-//! ports below 1024, and the group of the Docker socket, which differs from
-//! host to host. Both are settled when the first configuration is in effect;
-//! from then on the process is an ordinary user.
+//! A container that starts as root needs root for two things only: ports below 1024, and the group
+//! of the Docker socket, which differs from host to host. Both are settled once the first
+//! configuration is active; from then on the process runs as an ordinary user.
 //!
-//! The order matters. New privileges are forbidden before the first thread
-//! starts, since each thread has that flag for itself and hands it down. Groups
-//! come before the group and the user, while there is still the right to change
-//! them; the C library changes them for every thread at once. What is kept is
-//! `CAP_NET_BIND_SERVICE`, and only by the thread that opens ports, so that a
-//! reload can open more. There are no file capabilities: where new privileges
-//! are forbidden they grant nothing.
+//! The order matters. `no_new_privs` is set before the first thread starts, because each thread has
+//! its own flag and passes it on. The supplementary groups are set before the group and the user,
+//! while the process may still change them; the C library changes them for all threads at once.
+//! Only `CAP_NET_BIND_SERVICE` is kept, and only by the thread that opens ports, so that a reload
+//! can open more. File capabilities are not used, because they grant nothing under `no_new_privs`.
 //!
-//! A process that was not started as root stays who it is.
+//! A process that was not started as root keeps its user.
 
 mod account;
 mod container;
@@ -33,15 +30,15 @@ use rustix::thread::{
 use self::account::UserAccount;
 use self::container::is_main_process;
 
-/// The way from root to an ordinary user.
+/// A plan for switching from root to an ordinary user.
 #[derive(Debug)]
 pub(crate) struct PrivilegeDrop {
-    /// Who the process is to be.
+    /// The user and groups to switch to.
     account: UserAccount,
-    /// Whether somebody asked for it: then it has to succeed.
+    /// Whether the operator requested the switch explicitly, which makes a failure fatal.
     is_required: bool,
-    /// Whether the groups that root was started with are kept, as a container
-    /// runtime was told to add them.
+    /// Whether to keep the initial supplementary groups, which the container runtime was configured
+    /// to add.
     keeps_groups: bool,
 }
 
@@ -57,14 +54,11 @@ pub(crate) enum PrivilegeDropResult {
     },
 }
 
-// === impl Descent ===
-
 impl PrivilegeDrop {
-    /// Decides who the process is to be; none if it stays who it is.
+    /// Determines the user to switch to, or returns `None` if the process keeps its user.
     ///
-    /// `user` is what the command line says, `USER[:GROUP]`; without it the
-    /// environment is asked, and a process that a container consists of takes
-    /// the usual account.
+    /// `user` is the `USER[:GROUP]` from the command line. Without it, `PORTOLAN_USER` applies, and
+    /// then the default account if this is the main process of a container.
     pub(crate) fn plan(user: Option<&str>) -> anyhow::Result<Option<Self>> {
         if !Uid::effective().is_root() {
             return Ok(None);
@@ -86,19 +80,19 @@ impl PrivilegeDrop {
         }))
     }
 
-    /// Forbids the process to gain privileges by running a program. To be
-    /// called before any thread is started.
+    /// Sets `no_new_privs`, so that running a program cannot grant privileges. Must be called
+    /// before any thread is started.
     pub(crate) fn forbid_new_privileges(&self) -> anyhow::Result<()> {
         set_no_new_privs(true).context("cannot set no_new_privs")
     }
 
-    /// Becomes the ordinary user. To be called by the thread that opens ports,
-    /// when they are open.
+    /// Switches to the ordinary user. Must be called by the thread that opens ports, after they are
+    /// open.
     ///
     /// # Errors
     ///
-    /// If somebody asked for the change and it is refused, or if it is refused
-    /// half-way. Otherwise the process stays root, with a warning.
+    /// Fails if a requested switch is refused, or if any switch fails half-way. If an unrequested
+    /// switch is refused at the start, the result is `StillRoot`.
     pub(crate) fn apply(&self, sockets: &[PathBuf]) -> anyhow::Result<PrivilegeDropResult> {
         let UserAccount { uid, gid, .. } = self.account;
         let groups = match self.set_supplementary_groups(sockets) {
@@ -129,8 +123,8 @@ impl PrivilegeDrop {
         Ok(PrivilegeDropResult::Dropped)
     }
 
-    /// Takes the supplementary groups: those of the account, those that a
-    /// container was given, those of the sockets.
+    /// Sets and returns the supplementary groups: those of the account, those that the container
+    /// was given, and those of the sockets.
     fn set_supplementary_groups(&self, sockets: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
         let held = capabilities(None).context("cannot read capabilities")?;
         for (right, name) in [
@@ -155,8 +149,8 @@ impl PrivilegeDrop {
         Ok(groups.into_iter().collect())
     }
 
-    /// Warns about what the ordinary user will not be able to open. What was
-    /// `absent` has been found out as root, who may look everywhere.
+    /// Warns about sockets that the ordinary user cannot open. `absent` was determined as root,
+    /// which can search every directory.
     fn warn_about_sockets(&self, sockets: &[PathBuf], absent: &[&PathBuf]) {
         let UserAccount { uid, .. } = self.account;
         for path in sockets {
@@ -176,14 +170,14 @@ impl PrivilegeDrop {
     }
 }
 
-/// The group of a socket; none if it is not there, or not open to its group.
+/// Returns the group of a socket, or `None` if it is missing or its group has no access.
 fn group_of(path: &Path) -> Option<u32> {
     let metadata = fs::metadata(path).ok()?;
     (metadata.mode() & GROUP_ACCESS == GROUP_ACCESS).then(|| metadata.gid())
 }
 
-/// Permission bits of a socket that lets its group in.
+/// The permission bits that give a socket's group read and write access.
 const GROUP_ACCESS: u32 = 0o060;
 
-/// Variable of the environment that says who to be, as `--user` does.
+/// The environment variable that selects the user, like `--user`.
 const USER_VARIABLE: &str = "PORTOLAN_USER";

@@ -1,4 +1,4 @@
-//! What is set up once for the process: log, metrics, runtimes, the hook for panics.
+//! One-time process setup: logging, metrics, runtimes and the panic hook.
 
 use std::backtrace::Backtrace;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use tracing::Level;
 use crate::cli::{LogFormat, ServerOptions};
 use crate::version;
 
-/// Starts the log.
+/// Initializes logging from the options and the configuration.
 pub(crate) fn start_log(
     options: &ServerOptions,
     config: &ValidatedConfig,
@@ -35,7 +35,7 @@ pub(crate) fn start_log(
     })?)
 }
 
-/// The metrics of the process.
+/// Creates the process's metrics registry.
 pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<MetricsRegistry> {
     Ok(MetricsRegistry::new(
         &BuildInfo {
@@ -47,7 +47,7 @@ pub(crate) fn metrics(log: &LogGuard) -> anyhow::Result<MetricsRegistry> {
     )?)
 }
 
-/// A runtime with named threads.
+/// Returns a builder for a multi-threaded runtime with named threads.
 pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
     let mut builder = Builder::new_multi_thread();
     builder
@@ -57,7 +57,7 @@ pub(crate) fn runtime(name: &str, threads: usize) -> Builder {
     builder
 }
 
-/// Whether the environment or a server block asks for debug messages.
+/// Returns whether the environment or a server block enables debug messages.
 pub(crate) fn debug(config: &ValidatedConfig) -> bool {
     config.log_level == Some(ReportLevel::Debug)
         || config
@@ -66,7 +66,7 @@ pub(crate) fn debug(config: &ValidatedConfig) -> bool {
             .any(|block| block.value.debug.is_some())
 }
 
-/// Whether a server block asks for the stack of a panic.
+/// Returns whether a server block enables stack traces for panics.
 pub(crate) fn stacktrace(config: &ValidatedConfig) -> bool {
     let errors = config
         .blocks
@@ -75,7 +75,7 @@ pub(crate) fn stacktrace(config: &ValidatedConfig) -> bool {
     errors.into_iter().any(|errors| errors.value.stacktrace)
 }
 
-/// Counts and logs panics. They end at most the task that had them.
+/// Installs a hook that counts and logs panics. A panic ends at most its own task.
 pub(crate) fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
     std::panic::set_hook(Box::new(move |panic| {
         panics.inc();
@@ -89,15 +89,14 @@ pub(crate) fn hook_panics(panics: IntCounter, stacktrace: Arc<AtomicBool>) {
     }));
 }
 
-/// Logs what the configuration has that is legal and likely not meant.
+/// Logs the configuration's warnings.
 pub(crate) fn warn(loaded: &LoadedConfig) {
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
 }
 
-/// Prints which zones are served where, and the version, which scripts wait
-/// for.
+/// Prints the startup banner: the served zones and the version, which scripts wait for.
 pub(crate) fn banner(zones: &[String]) {
     for zone in zones {
         tracing::info!(target: "banner", "{}", crate::load::redact(zone));

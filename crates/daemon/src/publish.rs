@@ -1,4 +1,4 @@
-//! The `publish` directive: names for other DNS servers.
+//! Runs the `publish` directives, which write names to external DNS servers.
 
 mod collect;
 mod command;
@@ -35,66 +35,59 @@ pub(crate) use self::report::ZoneReport;
 pub(crate) use self::routes::routes;
 pub(crate) use self::takeover::names_to_take_over;
 
-/// What tells other servers names, whatever the configuration in effect. Clones are the same.
+/// The manager of all running publishers, kept across reloads. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Publishers(Arc<PublishersState>);
 
-/// What the clones share.
+/// The state shared by all clones of `Publishers`.
 struct PublishersState {
-    /// What it says of its names.
+    /// The publishers' reports on their zones and names.
     reports: PublishReports,
-    /// Where figures are registered, once there is a publisher.
+    /// The registry for the metrics, which are registered when the first publisher is created.
     registry: Registry,
-    /// The figures.
+    /// The publishing metrics, or `None` inside if registration failed.
     families: OnceLock<Option<PublishFamilies>>,
-    /// What upstreams said of names, which is another thing once they are published.
+    /// The response caches, in which names are invalidated once they are published.
     caches: ActiveCaches,
-    /// The public address.
     wan: WanMonitor,
-    /// Those that run.
     running: Mutex<Vec<RunningPublisher>>,
-    /// Ends the gatherers of the configuration in effect.
+    /// Cancels the collectors of the active configuration.
     collectors_stop: Mutex<CancellationToken>,
-    /// Their tasks.
     tasks: TaskTracker,
-    /// Ends them all.
+    /// Cancels all publishers and collectors.
     stop: CancellationToken,
 }
 
-/// A publisher that a configuration asks for.
+/// A publisher that a configuration requests, before it is started.
 pub(crate) struct PlannedPublisher {
-    /// What it does.
     directive: config::Publish,
-    /// The layer of the source that it publishes names of.
+    /// The layer of the source whose names are published.
     layer: LayerId,
-    /// What that wants.
+    /// The desired records of that source.
     desired: DesiredState,
-    /// Where it takes turns with other members, in a cluster.
+    /// The leader election among cluster members, if the block is clustered.
     election: Option<PublisherElection>,
-    /// Whether each source of its block has said what it has.
+    /// For each source of the block, whether it has loaded completely.
     complete: Vec<watch::Receiver<bool>>,
-    /// What gathers all names of its block, with the first publisher there.
+    /// The collector of the block's names. Only the block's first publisher carries it.
     collector: Option<DesiredCollector>,
 }
 
-/// A publisher at work.
+/// A running publisher and the handles to control it.
 struct RunningPublisher {
-    /// What it does.
     directive: config::Publish,
-    /// The layer of the source that it publishes names of.
+    /// The layer of the source whose names are published.
     layer: LayerId,
-    /// What that wants.
+    /// The desired records of that source.
     wanted: watch::Receiver<DesiredBySource>,
-    /// Counts how often somebody agreed that many names go.
+    /// Counts the operator's confirmations of deletions above `max_delete`.
     confirmed: watch::Sender<u64>,
     takeovers: TakeoverHandle,
-    /// Ends it.
     stop: CancellationToken,
-    /// Its task.
     task: JoinHandle<()>,
 }
 
-/// The publishers of a server block that has these sources.
+/// Plans the publishers of a server block with the given sources.
 pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningSource]) -> Vec<PlannedPublisher> {
     if block.publish.is_empty() {
         return Vec::new();
@@ -122,10 +115,7 @@ pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningSource]) -> Vec<Plann
     publishers.collect()
 }
 
-// === impl Publishers ===
-
 impl Publishers {
-    /// None yet.
     pub(crate) fn new(
         registry: &Registry,
         caches: &ActiveCaches,
@@ -146,7 +136,7 @@ impl Publishers {
         }))
     }
 
-    /// These publish from now on. One that is the same as before goes on.
+    /// Replaces the set of publishers. Unchanged ones keep running.
     pub(crate) fn replace(&self, mut planned: Vec<PlannedPublisher>) {
         self.replace_collectors(planned.iter_mut().filter_map(|it| it.collector.take()));
         let mut running = self.lock();
@@ -164,7 +154,7 @@ impl Publishers {
         if new.is_empty() {
             return;
         }
-        // One of the same name may still be at work.
+        // A stopped publisher of the same name may still be running, so new ones wait for it.
         let (over, is_over) = watch::channel(ended.is_empty());
         self.0.tasks.spawn(async move {
             for ended in ended {
@@ -181,7 +171,7 @@ impl Publishers {
         }
     }
 
-    /// These gather names from now on.
+    /// Stops the current collectors and starts the given ones.
     pub(crate) fn replace_collectors(
         &self,
         collectors: impl IntoIterator<Item = DesiredCollector>,
@@ -197,7 +187,7 @@ impl Publishers {
         }
     }
 
-    /// Runs one cycle of a publisher. Without wishes it withdraws all that is ours.
+    /// Runs one cycle of a publisher. If `desired` is `None`, withdraws all records that it owns.
     pub(crate) async fn run_once(
         &self,
         directive: &config::Publish,
@@ -213,7 +203,7 @@ impl Publishers {
         }
     }
 
-    /// Does that at a provider.
+    /// Runs one cycle of a publisher against `provider`.
     async fn run_once_with(
         &self,
         provider: impl Provider,
@@ -231,7 +221,7 @@ impl Publishers {
         }
     }
 
-    /// A publisher that has not begun.
+    /// Creates a publisher without starting it. Returns `None` if its metrics cannot be registered.
     fn publisher<P: Provider>(
         &self,
         provider: P,
@@ -240,7 +230,7 @@ impl Publishers {
     ) -> Option<Publisher<P>> {
         let families = self.0.families.get_or_init(|| {
             let families = PublishFamilies::register(&self.0.registry);
-            // Names of figures are ours: a test shows that they differ.
+            // Registration should not fail: a test checks that our metric names are distinct.
             families
                 .inspect_err(
                     |error| tracing::error!(plugin = "publish", %error, "cannot register metrics"),
@@ -269,7 +259,7 @@ impl Publishers {
         Some(publisher)
     }
 
-    /// Starts one once those before it are over.
+    /// Spawns a publisher, which starts once `is_over` signals that its predecessors have stopped.
     fn start(
         &self,
         provider: impl Provider,
@@ -297,12 +287,12 @@ impl Publishers {
             let complete = async move {
                 for source in &mut complete {
                     if source.wait_for(|is_complete| *is_complete).await.is_err() {
-                        // A source that has ended says nothing any more.
+                        // A source that has stopped will never be complete.
                         std::future::pending::<()>().await;
                     }
                 }
             };
-            // What it waits for keeps what is wanted alive.
+            // Keep the sender of the desired records alive while the publisher runs.
             let _desired = desired;
             publisher.run(complete, confirmations).await;
         };
@@ -321,7 +311,8 @@ impl Publishers {
         })
     }
 
-    /// Somebody agrees that many names of a publisher go. Says whether it is there.
+    /// Confirms the deletions that a publisher is holding back. Returns whether the publisher
+    /// exists.
     pub(crate) fn confirm(&self, publisher: &str) -> bool {
         let running = self.lock();
         let found = running.iter().find(|it| it.directive.name == publisher);
@@ -330,7 +321,7 @@ impl Publishers {
             .is_some()
     }
 
-    /// Whether each publisher has seen all its zones as they should be, or stands by.
+    /// Returns whether every publisher has synchronized all its zones once, or is on standby.
     fn are_ready(&self) -> bool {
         let reports = self.0.reports.all();
         let is_ready = |running: &RunningPublisher| {
@@ -342,7 +333,8 @@ impl Publishers {
         self.lock().iter().all(is_ready)
     }
 
-    /// Those that run, locked. A panic elsewhere leaves them as good as they were.
+    /// Locks the running publishers. Poisoning is ignored, because a panic cannot leave them
+    /// inconsistent.
     fn lock(&self) -> MutexGuard<'_, Vec<RunningPublisher>> {
         self.0
             .running
@@ -351,10 +343,8 @@ impl Publishers {
     }
 }
 
-// === impl Running ===
-
 impl RunningPublisher {
-    /// Whether it does what is planned.
+    /// Returns whether this publisher has the same source and settings as `planned`.
     fn matches(&self, planned: &PlannedPublisher) -> bool {
         self.layer == planned.layer && self.directive == planned.directive
     }

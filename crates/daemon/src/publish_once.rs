@@ -1,4 +1,4 @@
-//! `portolan publish --once` and `--withdraw`: publishers without a server.
+//! `portolan publish --once` and `--withdraw`: run the publishers without a server.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -21,16 +21,16 @@ use crate::services::SharedServices;
 use crate::source::RunningSource;
 use crate::terminal::print_error;
 
-/// How long the engines may take to list their containers.
+/// The time that the engines may take to list their containers.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// How long an engine that has failed is tried again.
+/// The extra time allowed for a source that has failed to retry.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long the log may take to be written at the end.
+/// The time allowed for flushing the log at exit.
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The exit code when changes are left, or no record is ours.
+/// The exit code when changes remain unapplied, or when this configuration owns no record.
 const EXIT_INCOMPLETE: u8 = 4;
 
 /// Runs one cycle of each publisher.
@@ -46,7 +46,7 @@ pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
     }
 }
 
-/// Sets up what publishers need, then runs them.
+/// Sets up the log and the runtime, then runs the publishers.
 fn try_publish(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<RunResult> {
     ensure!(
         args.action.is_none(),
@@ -65,7 +65,7 @@ fn try_publish(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<Ru
     result
 }
 
-/// Runs the cycles, and says how the worst has ended.
+/// Runs one cycle of each publisher, and returns the worst result.
 async fn run_cycles(
     config: &ValidatedConfig,
     args: &PublishArgs,
@@ -78,7 +78,7 @@ async fn run_cycles(
             .sources
             .wan
             .configure(Some(&wan.settings), &parts.tasks, &parts.stop);
-        // Names that point to an address that is not found stay as they are.
+        // If the public address is not found, the names that point to it are left unchanged.
         drop(
             tokio::time::timeout(
                 wan.settings.timeout + RETRY_TIMEOUT,
@@ -117,7 +117,7 @@ async fn run_cycles(
     Ok(worst)
 }
 
-/// Returns those of `names` that a source wants from a publisher.
+/// Returns the subset of `names` that some source wants `publisher` to publish.
 fn wanted_among(
     names: &BTreeSet<Name>,
     desired: &DesiredState,
@@ -130,7 +130,7 @@ fn wanted_among(
         .collect()
 }
 
-/// What the sources of a block want, once all have been read.
+/// Starts the sources of a block, and returns their desired records once all of them have loaded.
 async fn load_desired_state(
     block: &ServerBlock,
     parts: &mut SharedServices,

@@ -1,4 +1,4 @@
-//! What `/ready` waits for: the first load of each engine and of each cluster.
+//! Makes `/ready` wait for the first load of each engine and each cluster.
 
 use std::time::Duration;
 
@@ -8,24 +8,21 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Makes readiness wait.
+/// Registers conditions that must hold before the server reports ready.
 #[derive(Debug)]
 pub(crate) struct ReadinessGate {
-    /// What `/ready` looks at.
+    /// The state that `/ready` reports.
     pub(crate) readiness: Readiness,
-    /// The tasks that follow what it waits for.
+    /// Tracks the tasks that watch the conditions.
     pub(crate) tasks: TaskTracker,
 }
 
-/// An engine that is out of reach for longer counts as lost.
+/// The time that an engine may be unreachable before the server reports not ready.
 const UNREACHABLE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-// === impl Holder ===
-
 impl ReadinessGate {
-    /// Holds readiness back until something of a directive is over. From then on it counts
-    /// whether that is `in_reach`, where readiness is monitored; what cannot be lost always
-    /// is.
+    /// Holds readiness back until `loaded` is true. After that, continuous monitoring follows
+    /// `reachable`, which callers fix at true for anything that cannot be lost.
     pub(crate) fn hold(
         &self,
         plugin: &'static str,
@@ -42,8 +39,8 @@ impl ReadinessGate {
     }
 }
 
-/// Releases a latch once something is over, and holds it again while that is out of
-/// reach. Never ends, since a latch that is dropped no longer counts.
+/// Releases `latch` once `loaded` is true, and holds it again while `reachable` is false. Keeps
+/// running, because a dropped latch no longer affects readiness.
 async fn drive_latch(
     mut loaded: watch::Receiver<bool>,
     mut reachable: watch::Receiver<bool>,
@@ -54,7 +51,7 @@ async fn drive_latch(
     }
     latch.release();
     loop {
-        // An engine that restarts is back before anybody has to know.
+        // A quick restart of an engine should not affect readiness.
         let back = timeout(UNREACHABLE_GRACE_PERIOD, reachable.wait_for(|is| *is));
         if back.await.is_err() {
             latch.hold();

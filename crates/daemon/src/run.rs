@@ -41,53 +41,51 @@ use crate::signals::{SignalListener, SignalRequest};
 use crate::terminal::print_error;
 use crate::{flush, members, port_conflict, publish, version, wan};
 
-/// How long sources may delay the first answer. What they have not said by
-/// then, they say later.
+/// The time that sources may delay the first answer. Names that load later are served once they
+/// arrive.
 const START_LOAD_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// How long after the first answer sources have, as a rule, said what they know.
+/// The time after the first answer by which sources have usually loaded.
 const STARTUP_SETTLE_TIME: Duration = Duration::from_secs(1);
 
-/// How long queries in flight may take after the signal to stop.
+/// The time allowed for queries in flight after the shutdown signal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long background tasks may take to end after that.
+/// The time allowed for background tasks to end after the drain.
 const TASK_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often an admin port that another program has is tried again.
+/// The interval at which an admin port that is in use is retried.
 const ADMIN_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What is wrong if there cannot be a runtime.
+/// The error message for a runtime that cannot be created.
 const NO_THREADS: &str = "cannot start threads";
 
-/// The program at work.
+/// The top-level state of a running server, which handles startup, signals, reloads and shutdown.
 struct Supervisor {
-    /// Where the configuration comes from.
     origin: ConfigOrigin,
-    /// Port of server blocks that name none.
+    /// The port for server blocks that do not specify one.
     port: Option<u16>,
-    /// What generations share.
+    /// The services that all generations share.
     parts: SharedServices,
-    /// The configuration in effect.
+    /// The active generation.
     generation: Generation,
-    /// Its digest, and that of the one that failed last.
+    /// The digests of the active configuration and of the last one that failed.
     digests: ConfigDigests,
-    /// `reload` of the configuration in effect.
+    /// The `reload` directive of the active configuration.
     reload: Option<portolan_config::Reload>,
-    /// Tells whether a program is writing the configuration file, once `reload` reads it.
+    /// Detects whether a program is writing the configuration file. Set once `reload` polls the
+    /// file.
     writers: Option<portolan_files::WriteWatch>,
-    /// The `bind` directives of the configuration in effect.
+    /// The `bind` directives of the active configuration.
     bindings: BindWatcher,
-    /// The admin endpoints.
     admin: AdminServer,
     listener_log: ListenerLog,
-    /// What `/ready` looks at.
+    /// The state that `/ready` reports.
     readiness: Readiness,
-    /// The log.
     log: LogGuard,
-    /// What reloads count.
+    /// The reload metrics.
     counters: ReloadCounters,
-    /// Whether a panic is logged with its stack, as `errors` may ask.
+    /// Whether panics are logged with a stack trace, as the `errors` directive can request.
     stacktrace: Arc<AtomicBool>,
     problems: ProblemReporter,
     /// Whether the configuration came from a regular file, which can be read again.
@@ -98,11 +96,11 @@ struct Supervisor {
     pending_command_socket: Option<u16>,
     /// The number of dropped log lines at the last inspection.
     dropped_lines: u64,
-    /// How long a graceful stop may take.
+    /// The time limit for a graceful shutdown, if any.
     shutdown_timeout: Option<Duration>,
 }
 
-/// Serves until told to stop. `settled` is called when the start is over.
+/// Runs the server until a signal stops it. Calls `on_started` when startup has finished.
 pub(crate) fn serve(options: &ServerOptions, on_started: fn()) -> ExitCode {
     match try_serve(options, on_started) {
         Ok(code) => code,
@@ -113,7 +111,7 @@ pub(crate) fn serve(options: &ServerOptions, on_started: fn()) -> ExitCode {
     }
 }
 
-/// Sets up everything, then runs.
+/// Loads the configuration, sets up the log and the runtimes, and runs the supervisor.
 fn try_serve(options: &ServerOptions, on_started: fn()) -> anyhow::Result<ExitCode> {
     let origin = ConfigOrigin::find(options)?;
     let loaded = origin.load(options.port)?;
@@ -130,8 +128,7 @@ fn try_serve(options: &ServerOptions, on_started: fn()) -> anyhow::Result<ExitCo
         .context(NO_THREADS)?;
     let queries = runtime("query", cores()).build().context(NO_THREADS)?;
     let code = control.block_on(async {
-        // From here on a signal is obeyed: scripts send them once they see the
-        // banner.
+        // Handle signals from here on: scripts send them as soon as they see the banner.
         let mut signals = SignalListener::listen().context("cannot listen for signals")?;
         let starting = Supervisor::start(options, origin, loaded, log, privilege_drop, &queries);
         match signals.during(starting).await {
@@ -145,7 +142,7 @@ fn try_serve(options: &ServerOptions, on_started: fn()) -> anyhow::Result<ExitCo
                 }));
                 Ok(Box::pin(supervisor.run(pidfile, signals, waiting)).await)
             }
-            // Nobody is being served yet.
+            // Nothing is being served yet, so there is nothing to drain.
             Err(_stop) => Ok(ExitCode::SUCCESS),
         }
     });
@@ -154,10 +151,8 @@ fn try_serve(options: &ServerOptions, on_started: fn()) -> anyhow::Result<ExitCo
     code
 }
 
-// === impl Supervisor ===
-
 impl Supervisor {
-    /// Builds everything, opens every port and serves.
+    /// Builds the services, opens all ports and starts serving.
     async fn start(
         options: &ServerOptions,
         origin: ConfigOrigin,
@@ -225,8 +220,8 @@ impl Supervisor {
         Ok(supervisor)
     }
 
-    /// Serves a configuration from now on, or leaves everything as it was. Gives the
-    /// banner's line for each zone and listener.
+    /// Switches to a loaded configuration, or changes nothing on error. Returns the banner line for
+    /// each zone and listener.
     async fn apply(
         &mut self,
         loaded: &LoadedConfig,
@@ -240,7 +235,7 @@ impl Supervisor {
             ..ConfigDigests::default()
         };
         self.note_up_to_date();
-        // Each warning has been logged by itself.
+        // Each warning has already been logged.
         let ignored = loaded.ignored.iter().map(problems::directive_ignored);
         self.problems
             .replace_with(problems::DIRECTIVE_IGNORED, ignored, |_| ());
@@ -250,7 +245,7 @@ impl Supervisor {
         Ok(zones)
     }
 
-    /// Applies the configuration in effect again, because an interface has gained an address.
+    /// Applies the active configuration again, because an interface has gained an address.
     async fn rebind(&mut self, config: &ValidatedConfig) {
         match self.install(config, START_LOAD_TIMEOUT).await {
             Ok(_zones) => tracing::info!(
@@ -278,8 +273,8 @@ impl Supervisor {
             zones,
             locations,
         } = std::mem::take(&mut next.plan);
-        // What can fail is over once a DNS socket is open: queries that wait in
-        // one that is not served would be lost with it.
+        // Open the DNS sockets last: after a later failure, queries already waiting in them would
+        // be lost.
         let bound = port_conflict::check(&endpoints, routings.keys())
             .and_then(|()| self.admin.prepare(&endpoints))
             .map_err(|error| locations.admin_error(error))
@@ -356,7 +351,7 @@ impl Supervisor {
         }
     }
 
-    /// Changes to an ordinary user, who keeps access to the sockets of the engines.
+    /// Switches to an ordinary user that keeps access to the engines' sockets.
     async fn drop_privileges(
         &mut self,
         privilege_drop: &PrivilegeDrop,
@@ -381,8 +376,8 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Obeys signals and the reload timer until told to stop. `waiting` is a
-    /// signal that came before.
+    /// Handles signals and the reload timer until shutdown. `waiting` is a signal that arrived
+    /// during startup.
     async fn run(
         mut self,
         pidfile: Option<&Path>,
@@ -391,7 +386,7 @@ impl Supervisor {
     ) -> ExitCode {
         let mut retry = tokio::time::interval(ADMIN_RETRY_INTERVAL);
         retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // It runs on while admin ports are tried again.
+        // The reload timer keeps running while admin ports are retried.
         let mut due = pin!(self.reload_timer());
         let mut inspection = pin!(tokio::time::sleep(inspect::MIN_INTERVAL));
         let code = loop {
@@ -418,14 +413,14 @@ impl Supervisor {
                         continue;
                     }
                     () = self.parts.sources.builder.ended() => {
-                        // Names would stay as they are for ever: whoever restarts us
-                        // does better.
+                        // Names would never change again, so exit and let the service manager
+                        // restart us.
                         tracing::error!("the record table is no longer kept, ending");
                         self.stop(&mut signals).await;
                         break ExitCode::FAILURE;
                     }
                     () = self.generation.wait_for_member_failure() => {
-                        // The same goes for names of other hosts, and for ours there.
+                        // Likewise, names would stop being exchanged with other hosts.
                         tracing::error!("the member of the cluster has broken down, ending");
                         self.stop(&mut signals).await;
                         break ExitCode::FAILURE;
@@ -470,7 +465,8 @@ impl Supervisor {
         })
     }
 
-    /// Stops: not ready at once, then the lame-duck time, then the drain.
+    /// Shuts down in order: reports not ready, waits for the lame-duck time, then drains the
+    /// queries in flight.
     async fn stop_gracefully(&self, signals: &mut SignalListener) -> ExitCode {
         self.readiness.shut_down();
         let graceful = async {

@@ -1,4 +1,4 @@
-//! What the configurations of one process share.
+//! The long-lived services that all configurations of a process share.
 
 use std::sync::Arc;
 
@@ -29,64 +29,61 @@ use crate::publish::Publishers;
 use crate::readiness::ReadinessGate;
 use crate::source::{LayerAllocator, SourceDirectives, SourceServices};
 
-/// What generations share.
+/// The process-wide services that outlive reloads and are shared by all generations.
 pub(crate) struct SharedServices {
-    /// For sources.
+    /// The services that name sources need.
     pub(crate) sources: SourceServices,
-    /// The directives that have some.
+    /// The registry of directives that provide name sources.
     pub(crate) directives: SourceDirectives,
-    /// The record table.
     pub(crate) table: Arc<RecordTable>,
-    /// The listeners.
+    /// The DNS server, which owns the listeners.
     pub(crate) server: Arc<Server>,
-    /// Their certificates.
+    /// The watcher that reloads the listeners' TLS certificates.
     pub(crate) certificates: Arc<CertificateWatcher>,
-    /// Where `dnstap` writes.
+    /// The open `dnstap` outputs.
     pub(crate) dnstap: DnstapOutputs,
-    /// Figures of blocks.
+    /// The metrics of server blocks.
     pub(crate) server_families: portolan_server::Families,
-    /// Figures of blocks without `prometheus`, which only the console shows.
+    /// The metrics of blocks without `prometheus`, which only the console shows.
     pub(crate) unexported_families: portolan_server::Families,
-    /// Clients that were refused.
+    /// The clients whose queries were refused.
     pub(crate) refused_clients: Arc<RefusedClientLog>,
-    /// Figures of upstreams and caches.
+    /// The metrics of upstreams and caches.
     pub(crate) forward_families: forward::ForwardFamilies,
-    /// Figures of clusters.
+    /// The metrics of clusters.
     pub(crate) cluster_families: portolan_cluster::ClusterMetrics,
-    /// Who is in them.
+    /// The running clusters.
     pub(crate) clusters: ActiveClusters,
-    /// The caches in effect.
+    /// The caches of the active configuration.
     pub(crate) caches: ActiveCaches,
-    /// The configuration in effect, as people are told of it.
+    /// The active configuration, as the console sees it.
     pub(crate) active_config: ActiveConfig,
-    /// Who may read that.
+    /// The access policy of the console.
     pub(crate) access: ConsoleAccess,
-    /// Figure of the directives in effect.
+    /// The `coredns_plugin_enabled` metric.
     pub(crate) plugin_enabled: IntGaugeVec,
-    /// The query runtime.
+    /// The runtime that handles queries.
     pub(crate) queries: Handle,
-    /// Queries that may wait for upstreams.
+    /// The maximum number of queries that may wait for upstreams.
     pub(crate) pending: usize,
-    /// Whether idle sockets to upstreams may be kept.
+    /// The budget that limits idle sockets to upstreams.
     pub(crate) socket_budget: forward::SocketBudget,
-    /// What zones come from.
+    /// The services that load zones and keep them up to date.
     pub(crate) zones: ZoneServices,
-    /// What their transfers share.
+    /// The state shared by all zone transfers.
     pub(crate) transfers: TransferServices,
-    /// Tasks of upstreams, caches and logs.
+    /// Tracks the background tasks of upstreams, caches and logs.
     pub(crate) tasks: TaskTracker,
-    /// Ends them.
+    /// Cancels the background tasks at shutdown.
     pub(crate) stop: CancellationToken,
-    /// Numbers of layers.
+    /// The allocator of layer IDs.
     pub(crate) layers: LayerAllocator,
-    /// What tells other servers names.
     pub(crate) publishers: Publishers,
 }
 
-// === impl Parts ===
-
 impl SharedServices {
-    /// Builds it, with nothing to serve yet. Queries wait on `queries`.
+    /// Creates the services, with nothing to serve yet. `queries` is the runtime on which queries
+    /// wait for upstreams.
     pub(crate) fn new(
         metrics: &MetricsRegistry,
         readiness: &Readiness,
@@ -177,12 +174,13 @@ impl SharedServices {
     }
 }
 
-/// How many files the process may have open.
+/// Raises the soft limit on open files to the hard limit if possible, and returns the resulting
+/// limit.
 fn raise_descriptor_limit() -> u64 {
     use nix::sys::resource::{Resource, getrlimit, setrlimit};
     match getrlimit(Resource::RLIMIT_NOFILE) {
         Ok((soft, hard)) if soft < hard => {
-            // The soft limit guards old programs that use select(2).
+            // The soft limit only protects old programs that use select(2).
             if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() {
                 hard
             } else {
@@ -194,7 +192,7 @@ fn raise_descriptor_limit() -> u64 {
     }
 }
 
-/// How many cores the process may use, quotas respected.
+/// Returns the number of cores that the process may use, respecting CPU quotas.
 pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }

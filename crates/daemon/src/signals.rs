@@ -1,47 +1,39 @@
-//! The signals the program obeys, as CoreDNS has them.
+//! Signal handling, compatible with CoreDNS.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// What a signal asks for.
+/// The action that a signal requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SignalRequest {
-    /// SIGTERM: stop, gently.
+    /// SIGTERM: shut down gracefully.
     Terminate,
-    /// SIGINT: stop, gently.
+    /// SIGINT: shut down gracefully.
     Interrupt,
-    /// SIGQUIT: stop at once.
+    /// SIGQUIT: exit immediately.
     Quit,
     /// SIGHUP, SIGUSR1, SIGUSR2: load the configuration again. Holds the
     /// signal's name.
     Reload(&'static str),
 }
 
-/// The signals, being listened for.
+/// The streams of all signals that the server handles.
 pub(crate) struct SignalListener {
-    /// SIGTERM.
     terminate: Signal,
-    /// SIGINT.
     interrupt: Signal,
-    /// SIGQUIT.
     quit: Signal,
-    /// SIGHUP.
     hangup: Signal,
-    /// SIGUSR1.
     user1: Signal,
-    /// SIGUSR2.
     user2: Signal,
 }
 
-// === impl Signals ===
-
 impl SignalListener {
-    /// Begins to listen.
+    /// Installs the signal handlers.
     ///
     /// # Errors
     ///
-    /// If the runtime cannot take over the signals.
+    /// Fails if the runtime cannot register a handler.
     pub(crate) fn listen() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -53,7 +45,7 @@ impl SignalListener {
         })
     }
 
-    /// The next request. Cancel safe.
+    /// Waits for the next signal. Cancel safe.
     pub(crate) async fn next(&mut self) -> SignalRequest {
         tokio::select! {
             _ = self.terminate.recv() => SignalRequest::Terminate,
@@ -65,11 +57,11 @@ impl SignalListener {
         }
     }
 
-    /// Does some work, and gives the request to reload that came meanwhile.
+    /// Runs `work`, and returns its result with any reload request that arrived meanwhile.
     ///
     /// # Errors
     ///
-    /// A request to stop does not wait for the work: it ends it.
+    /// A stop request cancels `work` and is returned as the error.
     pub(crate) async fn during<T>(
         &mut self,
         work: impl Future<Output = T>,
@@ -90,7 +82,7 @@ impl SignalListener {
         }
     }
 
-    /// As [`Self::during`], and gives whatever request there is to obey next.
+    /// Runs `work` like [`Self::during`], and returns the request to handle next, if any.
     pub(crate) async fn until_stop(
         &mut self,
         work: impl Future<Output = ()>,

@@ -1,4 +1,4 @@
-//! Sources of names. Each directive that has one is a module of its own here.
+//! The sources of local names, with one submodule for each directive that provides them.
 
 mod context;
 mod directive;
@@ -27,13 +27,11 @@ pub(crate) use self::layers::LayerAllocator;
 pub(crate) use self::publish_input::PublishInput;
 pub(crate) use self::running::{RunningSource, SourceInfo};
 
-/// The directives that have a source, in the order in which a server block asks them.
+/// The directives that provide name sources, in the order in which a server block searches them.
 pub(crate) struct SourceDirectives(Vec<Box<dyn SourceDirective>>);
 
-// === impl Directives ===
-
 impl SourceDirectives {
-    /// Registers what their sources count.
+    /// Creates all source directives and registers their metrics.
     pub(crate) fn register(metrics: &Registry) -> anyhow::Result<Self> {
         Ok(Self(vec![
             Box::new(hosts::HostsDirective::register(metrics)?),
@@ -46,7 +44,7 @@ impl SourceDirectives {
         ]))
     }
 
-    /// The sources that a server block has, in that order.
+    /// Returns the source configurations of a server block, in lookup order.
     pub(crate) fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>> {
         let directives = self.0.iter();
         directives
@@ -84,7 +82,6 @@ mod tests {
         }
     }
 
-    /// The sources of a server block.
     fn sources(block: &str) -> Vec<Box<dyn SourceConfig>> {
         let text = format!(".:5354 {{\n{block}\n}}");
         let options = LoadOptions {

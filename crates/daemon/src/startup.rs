@@ -1,4 +1,4 @@
-//! Telling a server block how far its sources have come.
+//! Reports the loading progress of a block's sources to the block.
 
 use std::time::Duration;
 
@@ -10,28 +10,25 @@ use tokio_util::task::TaskTracker;
 
 use crate::source::RunningSource;
 
-/// What the names of a server block come from.
+/// The loading progress of all sources of a server block, which queries for unknown names wait for.
 #[derive(Debug, Default)]
 pub(crate) struct AwaitedSources {
-    /// When the last of the sources began.
+    /// The time at which the last source was started.
     began: Option<Instant>,
-    /// Whether each has loaded, or failed.
+    /// For each input, whether its first load has finished or failed.
     loads: Vec<watch::Receiver<bool>>,
-    /// Whether each has loaded all.
+    /// For each input, whether it has loaded completely.
     complete: Vec<watch::Receiver<bool>>,
 }
 
-/// For so long a query about an unknown name waits for sources to report.
-/// Clients give up after 5 s.
+/// The time that a query for an unknown name waits for sources to load. Clients give up after 5 s.
 const FIRST_LOAD_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// An engine that has not shown its containers by then may not be there at all.
+/// The time after which startup ends even if a source is incomplete. An engine that has not listed
+/// its containers by then may not exist.
 const STARTUP_TIMEOUT: Duration = Duration::from_mins(2);
 
-// === impl Awaited ===
-
 impl AwaitedSources {
-    /// Adds a source.
     pub(crate) fn source(&mut self, source: &RunningSource) {
         self.began = self.began.max(Some(source.began));
         self.loads.extend(source.awaited().iter().cloned());
@@ -41,7 +38,7 @@ impl AwaitedSources {
         }
     }
 
-    /// Follows all of them.
+    /// Returns the block's startup state, and spawns a task that advances it as the sources load.
     pub(crate) fn track(self, tasks: &TaskTracker, stop: &CancellationToken) -> StartupProgress {
         let Self {
             began,
@@ -56,7 +53,7 @@ impl AwaitedSources {
         let startup = StartupProgress::begin(began + FIRST_LOAD_TIMEOUT);
         let progress = startup.clone();
         tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
-            // One that is late is as good as one that failed.
+            // A source that is late is treated like one that failed.
             drop(timeout_at(began + FIRST_LOAD_TIMEOUT, wait_for_all(&mut loads)).await);
             progress.report();
             let everything = async {
@@ -70,7 +67,7 @@ impl AwaitedSources {
     }
 }
 
-/// Waits until all have come so far; those that have ended come no further.
+/// Waits until every flag is true or its sender is dropped.
 async fn wait_for_all(watched: &mut [watch::Receiver<bool>]) {
     for one in watched {
         drop(one.wait_for(|is_set| *is_set).await);

@@ -1,4 +1,4 @@
-//! The `tls` directive at work.
+//! Builds the TLS settings of listeners from the `tls` directive.
 
 use std::sync::Arc;
 
@@ -8,7 +8,8 @@ use portolan_config::{self as config, DdrPolicy, Tls, TlsCertificateSource};
 use portolan_server::{DesignatedResolver, ListenAddr};
 use portolan_transport::{authorities, system_authorities};
 
-/// TLS as a directive has it, with certificates that are followed; `None` if it is off.
+/// Builds the TLS settings of a directive, with certificates that reload on change. Returns `None`
+/// if TLS is off.
 ///
 /// A new listener waits for a certificate that cannot be loaded yet. For one that `is_running` that
 /// is an error, so that a reload with a wrong path does not take its certificate away.
@@ -32,7 +33,8 @@ pub(crate) fn serve(
     Ok(Some(Arc::new(tls)))
 }
 
-/// What clients of plain DNS are told of a listener, if anything.
+/// Returns the description of an encrypted listener that is advertised to plain DNS clients, or
+/// `None` if it is not advertised.
 pub(crate) fn designated(
     directive: &Tls,
     addr: ListenAddr,
@@ -45,7 +47,7 @@ pub(crate) fn designated(
     } = directive.designated.clone();
     let is_advertised = match policy {
         DdrPolicy::Off => false,
-        // Who has to discover a listener has no certificate for it.
+        // A client that has to discover the listener has no client certificate for it.
         DdrPolicy::Verifiable => directive.client_auth != config::ClientAuth::Required,
         DdrPolicy::Always => true,
     };
@@ -58,7 +60,7 @@ pub(crate) fn designated(
     })
 }
 
-/// Where a certificate is kept.
+/// Translates the configured source of a certificate.
 pub(crate) fn origin(certificate: &TlsCertificateSource) -> CertificateSource {
     match certificate.clone() {
         TlsCertificateSource::Files { chain, key } => CertificateSource::Files { chain, key },
@@ -68,7 +70,8 @@ pub(crate) fn origin(certificate: &TlsCertificateSource) -> CertificateSource {
     }
 }
 
-/// Which clients show a certificate.
+/// Builds the client certificate policy, or returns `None` if client certificates are not
+/// requested.
 pub(crate) fn client_auth(directive: &Tls) -> anyhow::Result<Option<ClientAuth>> {
     if directive.client_auth == config::ClientAuth::No {
         return Ok(None);

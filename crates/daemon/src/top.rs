@@ -1,4 +1,4 @@
-//! `portolan top`: one screen that tells each second how the server does.
+//! `portolan top`: a full-screen view of the server's state, refreshed every second.
 
 mod screen;
 
@@ -15,16 +15,15 @@ use crate::terminal::print_error;
 
 use self::screen::TerminalScreen;
 
-/// How often the screen is drawn.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// So many names that came or went are shown.
+/// The number of recent name changes shown.
 const MAX_CHANGES: usize = 10;
 
-/// `portolan top`.
+/// Runs `portolan top`.
 pub(crate) fn top(options: &ServerOptions, args: &TopArgs) -> ExitCode {
     let result = AdminTarget::find(options, args.at.as_deref()).and_then(|server| {
-        // What is wrong at the beginning is told where it stays.
+        // Fetch before switching screens, so that an initial error stays visible.
         let mut lines = fetch_lines(&server)?;
         let screen = TerminalScreen::open()?;
         loop {
@@ -44,7 +43,7 @@ pub(crate) fn top(options: &ServerOptions, args: &TopArgs) -> ExitCode {
     }
 }
 
-/// What the server says now, line by line.
+/// Fetches the server's current state and formats it as lines.
 fn fetch_lines(server: &AdminTarget) -> anyhow::Result<Vec<String>> {
     let status: ServerStatus = parse_response(&server.get("/api/v1/status")?)?;
     let upstreams: ListPage<UpstreamItem> = parse_response(&server.get("/api/v1/upstreams")?)?;
@@ -63,13 +62,13 @@ fn fetch_lines(server: &AdminTarget) -> anyhow::Result<Vec<String>> {
     lines.push(String::new());
     match top_names.and_then(|body| parse_response::<ListPage<TopName>>(&body)) {
         Ok(top_names) => lines.extend(show_top_names(&top_names)),
-        // Others may know how the server does, and not what people look for.
+        // Other users may read the server's status, but not the queried names.
         Err(error) => lines.push(format!("Cannot list the most queried names: {error:#}")),
     }
     Ok(lines)
 }
 
-/// The names that clients ask for most, in columns.
+/// Formats the most queried names as a table.
 fn show_top_names(list: &ListPage<TopName>) -> Vec<String> {
     let head = ["MOST QUERIED", "SAMPLED QUERIES"].map(str::to_owned);
     let rows = list.items.iter();
@@ -84,7 +83,7 @@ fn show_top_names(list: &ListPage<TopName>) -> Vec<String> {
     table(&rows)
 }
 
-/// Names that came and went, in columns.
+/// Formats the recent name changes as a table.
 fn show_changes(list: &ListPage<NameChangeItem>) -> Vec<String> {
     let head = ["TIME", "CHANGE", "NAME", "OWNER"].map(str::to_owned);
     let rows = list.items.iter().map(|change| {

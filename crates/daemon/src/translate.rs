@@ -1,4 +1,4 @@
-//! From what the configuration says to what each crate wants to be told.
+//! Translates configuration types into the types of the other crates.
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use portolan_server::{
     ClientNetworks, Fallthrough, HostNetworks, SocketOptions, TimeoutOverrides, UnknownNameAction,
 };
 
-/// A `multisocket` directive.
+/// Translates a `multisocket` directive.
 pub(crate) fn sockets(from: config::Multisocket) -> SocketOptions {
     let octets = |octets| usize::try_from(octets).unwrap_or(usize::MAX);
     let defaults = SocketOptions::default();
@@ -28,7 +28,7 @@ pub(crate) fn sockets(from: config::Multisocket) -> SocketOptions {
     }
 }
 
-/// What the connections of a listener may take.
+/// Translates a `timeouts` directive.
 pub(crate) fn timeouts(from: config::Timeouts) -> TimeoutOverrides {
     TimeoutOverrides {
         read: from.read,
@@ -38,7 +38,8 @@ pub(crate) fn timeouts(from: config::Timeouts) -> TimeoutOverrides {
     }
 }
 
-/// Which networks clients are told apart by, if they are.
+/// Translates `localise_queries`: the listed networks, or the host's if the list is empty. Returns
+/// `None` if the option is absent.
 pub(crate) fn networks(from: Option<&Vec<IpNet>>, host: HostNetworks) -> Option<ClientNetworks> {
     Some(match &from?[..] {
         [] => ClientNetworks::Detected(host),
@@ -46,7 +47,7 @@ pub(crate) fn networks(from: Option<&Vec<IpNet>>, host: HostNetworks) -> Option<
     })
 }
 
-/// A `forward` directive.
+/// Translates a `forward` directive.
 pub(crate) fn forward(
     from: &config::ForwardStanza,
     neighbors: NeighborNetworks,
@@ -108,7 +109,7 @@ pub(crate) fn forward(
     })
 }
 
-/// Who is let in; by default those of this host and of private networks.
+/// Translates `allow_from`. The default is this host and private networks.
 pub(crate) fn clients(
     from: Option<&config::AllowFrom>,
     neighbors: NeighborNetworks,
@@ -129,7 +130,7 @@ pub(crate) fn clients(
     }
 }
 
-/// One upstream of a `forward` directive.
+/// Translates one upstream of a `forward` directive.
 fn upstream(from: &config::Upstream) -> anyhow::Result<forward::UpstreamConfig> {
     let server = match from {
         config::Upstream::ResolvConf(path) => {
@@ -174,7 +175,7 @@ fn upstream(from: &config::Upstream) -> anyhow::Result<forward::UpstreamConfig> 
     }
 }
 
-/// Certificates and name of the encrypted upstreams of a `forward` directive.
+/// Returns the certificates and server name for the encrypted upstreams of a `forward` directive.
 fn tls(from: &config::ForwardStanza) -> forward::UpstreamTlsConfig {
     let files = from.tls.clone().unwrap_or_default();
     forward::UpstreamTlsConfig {
@@ -184,7 +185,7 @@ fn tls(from: &config::ForwardStanza) -> forward::UpstreamTlsConfig {
     }
 }
 
-/// A `cache` directive.
+/// Translates a `cache` directive.
 pub(crate) fn cache(from: &config::CacheSettings) -> forward::CacheConfig {
     let store = |store: &config::CacheStoreLimits| forward::CacheStoreConfig {
         capacity: store.capacity,
@@ -226,7 +227,7 @@ pub(crate) fn cache(from: &config::CacheSettings) -> forward::CacheConfig {
     }
 }
 
-/// The name of this host, as the system has it.
+/// Returns the system's host name, or `node` if it cannot be read.
 pub(crate) fn host_name() -> String {
     nix::unistd::gethostname().map_or_else(
         |_| "node".to_owned(),
@@ -234,7 +235,7 @@ pub(crate) fn host_name() -> String {
     )
 }
 
-/// `fallthrough`, given or not.
+/// Translates an optional `fallthrough` property.
 pub(crate) fn fallthrough(from: Option<&config::Fallthrough>) -> Fallthrough {
     match from {
         None => Fallthrough::Never,
@@ -242,7 +243,7 @@ pub(crate) fn fallthrough(from: Option<&config::Fallthrough>) -> Fallthrough {
     }
 }
 
-/// `unknown_action`.
+/// Translates the `unknown_action` property.
 pub(crate) fn unknown_action(from: config::UnknownAction) -> UnknownNameAction {
     match from {
         config::UnknownAction::Drop => UnknownNameAction::Drop,
@@ -253,7 +254,7 @@ pub(crate) fn unknown_action(from: config::UnknownAction) -> UnknownNameAction {
     }
 }
 
-/// The zone whose name the metrics of a block carry: its longest key.
+/// Returns the zone with the most labels, which is the `zone` label of a block's metrics.
 pub(crate) fn longest_zone(zones: &[Name]) -> Name {
     zones
         .iter()

@@ -1,13 +1,13 @@
-//! Texts in the query of a URL.
+//! Percent-encoding for the query strings of URLs.
 
 use portolan_text::percent_encoded;
 
-/// A text with all that means something in a URL written as `%XX`.
+/// Percent-encodes a text for use in a query string.
 pub(crate) fn escaped(text: &str) -> String {
     percent_encoded(text, b"-._~*")
 }
 
-/// The text that [`escaped`] was made of; `None` if it is none.
+/// Decodes a percent-encoded text. Returns `None` for an invalid escape or invalid UTF-8.
 pub(crate) fn unescaped(text: &str) -> Option<String> {
     let mut octets = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

@@ -1,4 +1,4 @@
-//! What this program is.
+//! The program's version and build information.
 
 use std::future::ready;
 
@@ -6,25 +6,24 @@ use portolan_telemetry::admin::{
     AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
 };
 
-/// Version of the program.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Commit it was built from; empty where the build did not say.
+/// The commit that the program was built from, or empty if the build did not record it.
 pub(crate) const REVISION: &str = match option_env!("PORTOLAN_REVISION") {
     Some(revision) => revision,
     None => "",
 };
 
-/// When it was built, or its commit was made, in RFC 3339; empty where the build did not say.
+/// The build or commit time in RFC 3339, or empty if the build did not record it.
 pub(crate) const BUILD_TIME: &str = match option_env!("PORTOLAN_BUILD_TIME") {
     Some(time) => time,
     None => "",
 };
 
-/// Compiler it was built with.
+/// The Rust version reported as the compiler.
 pub(crate) const COMPILER: &str = concat!("rust", env!("CARGO_PKG_RUST_VERSION"));
 
-/// The two lines of `-version`, as CoreDNS arranges them.
+/// Returns the two lines of `-version`, in the format of CoreDNS.
 pub(crate) fn lines() -> [String; 2] {
     let os = std::env::consts::OS;
     let arch = match std::env::consts::ARCH {
@@ -43,7 +42,7 @@ pub(crate) fn lines() -> [String; 2] {
     ]
 }
 
-/// The admin endpoint `/version`, as Joyride has it.
+/// Returns the Joyride-compatible `/version` route.
 pub(crate) fn route() -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::Version,
@@ -55,7 +54,7 @@ pub(crate) fn route() -> AdminRoute {
     }
 }
 
-/// What `/version` says, in Joyride's words.
+/// Returns the JSON body of `/version`.
 fn document() -> String {
     let or_unknown = |text: &'static str| if text.is_empty() { "unknown" } else { text };
     let info = VersionInfo {
@@ -63,17 +62,14 @@ fn document() -> String {
         git_commit: or_unknown(REVISION),
         build_time: or_unknown(BUILD_TIME),
     };
-    // Strings always have a JSON form.
+    // Serializing strings cannot fail.
     serde_json::to_string(&info).unwrap_or_default() + "\n"
 }
 
-/// The fields of `/version`.
+/// The JSON response of `/version`, with Joyride's field names.
 #[derive(serde::Serialize)]
 struct VersionInfo {
-    /// Version of the program.
     version: &'static str,
-    /// Commit it was built from.
     git_commit: &'static str,
-    /// When it was built.
     build_time: &'static str,
 }

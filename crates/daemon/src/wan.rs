@@ -1,4 +1,4 @@
-//! The `wan-address` directive: what people and programs are told of the public address.
+//! Reports the public address of the `wan-address` directive through the command line and HTTP.
 
 mod command;
 mod documents;

@@ -1,15 +1,15 @@
-//! Words to the text of a Corefile.
+//! Writes parsed server blocks as Corefile text.
 
 use crate::diagnostic::ConfigError;
 use crate::token::RawBlock;
 use crate::token::RawDirective;
 use crate::token::Token;
 
-/// Writes a file.
+/// Formats server blocks as a Corefile.
 ///
 /// # Errors
 ///
-/// The first word that a Corefile cannot have.
+/// Fails on the first word that cannot be written in a Corefile.
 pub(super) fn write(blocks: &[RawBlock]) -> Result<String, ConfigError> {
     let mut text = String::new();
     for block in blocks {
@@ -26,7 +26,6 @@ pub(super) fn write(blocks: &[RawBlock]) -> Result<String, ConfigError> {
     Ok(text)
 }
 
-/// Writes a directive.
 fn write_directive(directive: &RawDirective, into: &mut String) -> Result<(), ConfigError> {
     words(1, line_tokens(&directive.name, &directive.arguments), into)?;
     let lines: Vec<_> = directive.block.iter().flatten().collect();
@@ -42,12 +41,12 @@ fn write_directive(directive: &RawDirective, into: &mut String) -> Result<(), Co
     Ok(())
 }
 
-/// A first word and those behind it.
+/// Iterates over `first` followed by `others`.
 fn line_tokens<'t>(first: &'t Token, others: &'t [Token]) -> impl Iterator<Item = &'t Token> {
     std::iter::once(first).chain(others)
 }
 
-/// Writes the words of a line.
+/// Appends the words of a line, indented by `depth` levels.
 fn words<'t>(
     depth: usize,
     words: impl IntoIterator<Item = &'t Token>,
@@ -63,7 +62,7 @@ fn words<'t>(
     Ok(())
 }
 
-/// A word, in quotes if it needs them.
+/// Formats a word, quoting it if necessary.
 fn format_word(token: &Token) -> Result<String, ConfigError> {
     let text = &token.text;
     let has_reference = text.contains("{$") || text.contains("{%");
@@ -79,7 +78,7 @@ fn format_word(token: &Token) -> Result<String, ConfigError> {
     if is_bare {
         return Ok(text.clone());
     }
-    // A backslash before a quote is always taken for its escape.
+    // The lexer always treats a backslash before a quote as an escape.
     if text.ends_with('\\') || text.contains("\\\"") {
         let message =
             format!("this value needs quotes, but cannot be quoted in a Corefile: {text}");

@@ -1,7 +1,8 @@
-//! The occurrences of a directive in a server block, and how they are written in TOML.
+//! Groups the occurrences of a directive in a server block, and chooses how to write them in TOML.
 //!
-//! A Corefile may have a directive or a property twice, and then either both count or the
-//! last does: the ways to write them are tried, and the first one that means the same is it.
+//! A Corefile may repeat a directive or a property, and then either all occurrences apply or only
+//! the last. The candidate encodings are tried in turn, and the first with the same meaning is
+//! used.
 
 use std::sync::Arc;
 
@@ -28,22 +29,20 @@ use crate::position::Located;
 use crate::token::RawBlock;
 use crate::token::RawDirective;
 
-/// The occurrences of a directive.
+/// All occurrences of one directive in a server block.
 pub(super) struct DirectiveGroup<'a> {
-    /// As they are written.
+    /// The occurrences as written.
     written: Vec<&'a RawDirective>,
-    /// With references replaced.
+    /// The occurrences with environment references expanded.
     replaced: Vec<&'a RawDirective>,
-    /// Their block, with references replaced.
+    /// The enclosing block, with environment references expanded.
     block: &'a RawBlock,
-    /// What the configuration depends on besides.
+    /// The default port and the environment.
     options: &'a LoadOptions<'a>,
 }
 
-// === impl Group ===
-
 impl<'a> DirectiveGroup<'a> {
-    /// The groups of a block, in the order of the text.
+    /// Groups the directives of a block by name, in order of first occurrence.
     pub(super) fn from_block(
         written: &'a RawBlock,
         replaced: &'a RawBlock,
@@ -71,7 +70,8 @@ impl<'a> DirectiveGroup<'a> {
         groups
     }
 
-    /// How the directive is written in TOML.
+    /// Returns the first TOML encoding of the directive that has the same meaning, or an error if
+    /// none does.
     pub(super) fn entry(&self) -> Result<TomlEntry, ConfigError> {
         let meant = self.evaluate(self.replaced.iter().copied().cloned().collect());
         let form = self
@@ -96,7 +96,7 @@ impl<'a> DirectiveGroup<'a> {
         })
     }
 
-    /// The ways in which it may be written, the likeliest first.
+    /// Returns the candidate TOML encodings, most likely first.
     fn candidates(&self, form: &'static DirectiveForm) -> Vec<TomlEntry> {
         let env = self.options.env;
         let candidate = |written: &[&RawDirective], repeated| {
@@ -121,13 +121,14 @@ impl<'a> DirectiveGroup<'a> {
             .collect()
     }
 
-    /// What directives mean in the block.
+    /// Builds a server block from `directives` alone, for comparison. Returns `None` if they
+    /// contain errors.
     fn evaluate(&self, directives: Vec<RawDirective>) -> Option<ServerBlock> {
         let own = |name: &str| directives.iter().any(|written| written.name.text == name);
         let name = root::FORM.name();
         let mut all = Vec::new();
         if !own(name) {
-            // Relative paths begin there.
+            // Keep `root`, which relative paths depend on.
             let written = self.block.directives.iter();
             all.extend(written.filter(|written| written.name.text == name).cloned());
         }
@@ -145,7 +146,7 @@ impl<'a> DirectiveGroup<'a> {
         (!sink.has_errors()).then_some(built)
     }
 
-    /// What an entry means in the block.
+    /// Writes `entry` as TOML, parses it again and evaluates the result. Returns `None` on errors.
     fn evaluate_entry(&self, entry: &TomlEntry) -> Option<ServerBlock> {
         let mut server = TomlServer::new(&self.block.keys);
         let mut process = Vec::new();
@@ -165,7 +166,8 @@ impl<'a> DirectiveGroup<'a> {
         self.evaluate(blocks.pop()?.directives)
     }
 
-    /// Says which reference stands for several words.
+    /// Returns a message that names an environment reference that expands to several words, if
+    /// there is one.
     fn multi_word_reference(&self) -> Option<String> {
         let mut words = self.written.iter().flat_map(|written| {
             let lines = written.block.iter().flatten();
@@ -182,7 +184,7 @@ impl<'a> DirectiveGroup<'a> {
     }
 }
 
-/// All occurrences as one.
+/// Merges all occurrences of a directive into one. Returns `None` if there are none.
 fn merge_occurrences(written: &[&RawDirective]) -> Option<RawDirective> {
     let mut all = RawDirective {
         name: written.first()?.name.clone(),
@@ -199,7 +201,8 @@ fn merge_occurrences(written: &[&RawDirective]) -> Option<RawDirective> {
     Some(all)
 }
 
-/// A server block without what two forms say in different places, and mean alike.
+/// Returns a copy of a block with repeated `bind` directives and view conditions merged, so that
+/// its Corefile and TOML forms compare equal.
 pub(super) fn comparable(block: &ServerBlock) -> ServerBlock {
     let mut block = block.clone();
     if let Some(bind) = merge_binds(&block.bind) {
@@ -214,8 +217,8 @@ pub(super) fn comparable(block: &ServerBlock) -> ServerBlock {
     block
 }
 
-/// Addresses that several directives list as one directive lists them; none if what one of
-/// them leaves out may be an address of another one.
+/// Merges several `bind` directives into one. Returns `None` if there are none, or if one's
+/// `except` could exclude an address of another.
 fn merge_binds(written: &[Located<Bind>]) -> Option<Located<Bind>> {
     let mut all = written.first()?.clone();
     all.value = Bind {

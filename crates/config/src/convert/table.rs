@@ -1,5 +1,5 @@
-//! A directive of a Corefile as a table of TOML: the way back from `toml::directive`, by the
-//! same forms.
+//! Converts a Corefile directive to a TOML table. This is the inverse of `toml::directive`, and
+//! uses the same forms.
 
 use crate::diagnostic::Diagnostics;
 use crate::directive::cache;
@@ -19,48 +19,44 @@ use crate::token::RawProperty as Line;
 use crate::token::Token;
 use crate::toml::property_keys;
 
-/// A table: its keys, in their order.
+/// A TOML table as an ordered list of keys and values.
 pub(super) type TomlTable = Vec<(String, TomlValue)>;
 
-/// A value in TOML.
+/// A TOML value produced from the words of a directive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TomlValue {
-    /// Yes or no.
+    /// A boolean.
     Flag(bool),
-    /// A word.
+    /// A single word, written as a string or a number.
     Word(String),
-    /// Words.
+    /// An array of words.
     Words(Vec<String>),
-    /// Strings that are each a line of a Corefile.
+    /// An array of strings that each hold a Corefile line.
     Lines(Vec<String>),
-    /// A table.
     Table(TomlTable),
     /// An array of tables.
     Tables(Vec<TomlTable>),
 }
 
-/// What a property means that stands there twice.
+/// The interpretation of a property that occurs more than once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RepeatPolicy {
-    /// The words of both count.
+    /// The words of all occurrences are combined.
     Combine,
-    /// The last one counts.
+    /// The last occurrence replaces the earlier ones.
     LastWins,
 }
 
-/// A table that is being written.
+/// Builds the TOML table of one directive.
 struct TomlTableBuilder<'a> {
-    /// How the directive is written.
+    /// The syntax description of the directive.
     form: &'static DirectiveForm,
-    /// What a repeated property means.
     repeated: RepeatPolicy,
-    /// The environment.
     env: Env<'a>,
-    /// What has been written.
     table: TomlTable,
 }
 
-/// The table of a directive; none if its words have no place in the form.
+/// Converts a directive to a table. Returns `None` if its words do not fit the form.
 pub(super) fn from_directive(
     form: &'static DirectiveForm,
     written: &RawDirective,
@@ -86,18 +82,16 @@ pub(super) fn from_directive(
     Some(builder.table)
 }
 
-/// Whether a word without quotes becomes several, which no string of TOML does.
+/// Returns whether an unquoted word expands to several words, which a TOML string never does.
 pub(super) fn expands_to_several(word: &Token, env: Env<'_>) -> bool {
     !word.literal && expand_all(vec![word.clone()], env, &mut Diagnostics::default()).len() > 1
 }
 
-// === impl Draft ===
-
 impl TomlTableBuilder<'_> {
-    /// Writes the arguments of the directive.
+    /// Adds the directive's arguments to the table.
     fn arguments(&mut self, words: &[Token]) -> Option<()> {
         let table = match self.form.name() {
-            // What is a file, and what a zone, is seen by the word.
+            // The spelling of a word determines whether it is a file or a zone.
             "hosts" => {
                 let (first, others) = match words.split_first() {
                     Some((first, others)) => (Some(first), others),
@@ -127,7 +121,7 @@ impl TomlTableBuilder<'_> {
                 }
                 table
             }
-            // It says nothing there.
+            // The argument of `errors` has no effect.
             "errors" => TomlTable::new(),
             _ => self.parts(self.form.arguments, words)?,
         };
@@ -135,7 +129,7 @@ impl TomlTableBuilder<'_> {
         Some(())
     }
 
-    /// Writes a line of the block: a property, and perhaps further ones.
+    /// Adds one line of the directive's block, which may contain several properties.
     fn line(&mut self, line: &Line) -> Option<()> {
         let (mut name, mut rest) = (&line.name, &line.arguments[..]);
         loop {
@@ -154,7 +148,7 @@ impl TomlTableBuilder<'_> {
         }
     }
 
-    /// Writes a line that has no key of its own; gives the words that are left.
+    /// Adds a line that has no key of its own, and returns the remaining words.
     fn other<'w>(
         &mut self,
         found: Option<&PropertyForm>,
@@ -169,9 +163,9 @@ impl TomlTableBuilder<'_> {
         }
         let mut arguments = self.form.arguments.iter();
         let argument = arguments.find(|part| Some(part.key) == found.map(PropertyForm::name));
-        // What is accepted, and no property, does nothing.
+        // A line that is accepted but matches no key has no effect.
         if let Some(argument) = argument {
-            // It says the same as the argument of its name.
+            // The property is an alternative spelling of the argument with the same name.
             let (word, others) = rest.split_first()?;
             self.put(argument.key, TomlValue::Word(word.text.clone()));
             return Some(others);
@@ -179,7 +173,7 @@ impl TomlTableBuilder<'_> {
         Some(&[])
     }
 
-    /// Writes a property; gives the words that are none of its own.
+    /// Adds a property, and returns the words that follow its values.
     fn property<'w>(&mut self, property: &PropertyForm, words: &'w [Token]) -> Option<&'w [Token]> {
         let keys = property_keys(property);
         let key = keys.first()?;
@@ -204,7 +198,7 @@ impl TomlTableBuilder<'_> {
             Kind::Words if property.name() == "expr" => {
                 let words = words.iter().map(view::as_written);
                 let condition = words.collect::<Vec<_>>().join(" ");
-                // All of several have to be true.
+                // Repeated conditions must all be true.
                 let mut before = self.table.iter().filter(|(own, _)| own == key);
                 match before.next() {
                     Some((_, TomlValue::Word(other))) => {
@@ -230,7 +224,7 @@ impl TomlTableBuilder<'_> {
         Some(rest)
     }
 
-    /// Gives words to the parts that they are.
+    /// Assigns words to the named and positional `parts`, and returns them as a table.
     fn parts(&self, parts: &[ArgumentForm], words: &[Token]) -> Option<TomlTable> {
         let named = |word: &Token| {
             let mut parts = parts.iter();
@@ -277,10 +271,10 @@ impl TomlTableBuilder<'_> {
         Some(table)
     }
 
-    /// Whether a word is the part, which may have been left out.
+    /// Returns whether `word` fills `part`, which may be optional. `before` is the preceding word.
     fn accepts(&self, part: &ArgumentForm, word: &Token, before: &str) -> bool {
         match (self.form.name(), part.key) {
-            // A number or a duration, and no zone.
+            // The TTL is a number or a duration, not a zone.
             ("cache", "ttl")
                 if self.table.is_empty() && part.missing == ArgumentFallback::Nothing =>
             {
@@ -294,13 +288,13 @@ impl TomlTableBuilder<'_> {
         }
     }
 
-    /// What a word says in this environment.
+    /// Returns the text of a word with environment references expanded.
     fn expanded(&self, word: &Token) -> String {
         let words = expand_all(vec![word.clone()], self.env, &mut Diagnostics::default());
         texts(&words).join(" ")
     }
 
-    /// Adds a value to the table, or to the value that is there.
+    /// Inserts a value, or merges it into the existing value of `key`.
     fn put(&mut self, key: &str, value: TomlValue) {
         let same = |(own, _): &&mut (String, TomlValue)| own == key;
         let Some((_, there)) = self.table.iter_mut().find(same) else {
@@ -320,13 +314,12 @@ impl TomlTableBuilder<'_> {
     }
 }
 
-/// The texts of words.
 fn texts<'t>(words: impl IntoIterator<Item = &'t Token>) -> Vec<String> {
     let words = words.into_iter();
     words.map(|word| word.text.clone()).collect()
 }
 
-/// Words as a line; none if one of them has a quote, which no line can have.
+/// Joins words into one line. Returns `None` if a word needs quoting but contains a quote.
 fn line_of<'t>(words: impl Iterator<Item = &'t Token>) -> Option<String> {
     let words = words.map(|word| {
         let text = &word.text;

@@ -1,4 +1,4 @@
-//! Tables to the text of TOML: short directives on a line, others in a table of their own.
+//! Writes tables as TOML text: short directives inline, others under their own header.
 
 use std::fmt::Write as _;
 
@@ -8,28 +8,23 @@ use crate::form::DirectiveForm;
 use crate::form::TomlShape;
 use crate::token::Token;
 
-/// A server.
+/// A `[[server]]` table of the TOML output.
 #[derive(Clone, Debug)]
 pub(super) struct TomlServer {
-    /// Its zones, with their ports.
+    /// The server's zones, with their ports.
     zones: Vec<String>,
-    /// Its directives.
     pub(super) entries: Vec<TomlEntry>,
 }
 
-/// A directive, with each time that it is there.
+/// A directive in the TOML output, with one table for each occurrence.
 #[derive(Clone, Debug)]
 pub(super) struct TomlEntry {
-    /// How it is written.
+    /// The syntax description of the directive.
     pub(super) form: &'static DirectiveForm,
-    /// Its tables.
     pub(super) tables: Vec<TomlTable>,
 }
 
-// === impl Server ===
-
 impl TomlServer {
-    /// A server without directives.
     pub(super) fn new(keys: &[Token]) -> Self {
         Self {
             zones: keys.iter().map(|key| key.text.clone()).collect(),
@@ -38,20 +33,18 @@ impl TomlServer {
     }
 }
 
-// === impl Entry ===
-
 impl TomlEntry {
-    /// Name of the directive.
     pub(super) fn name(&self) -> &'static str {
         self.form.name()
     }
 
-    /// Whether it stands outside of the servers.
+    /// Returns whether the directive is process-wide, and so is written outside the `[[server]]`
+    /// tables.
     pub(super) fn is_for_process(&self) -> bool {
         self.form.shape == TomlShape::Process
     }
 
-    /// Whether it gets a table of its own.
+    /// Returns whether the directive is written under its own table header.
     fn has_heading(&self) -> bool {
         let is_long = |table: &TomlTable| {
             let is_list =
@@ -69,7 +62,7 @@ impl TomlEntry {
         }
     }
 
-    /// Writes the keys of a server that it is.
+    /// Writes the directive as key-value pairs of the enclosing table.
     fn write_keys(&self, into: &mut String) {
         let name = self.form.name();
         match self.form.shape {
@@ -102,7 +95,7 @@ impl TomlEntry {
         }
     }
 
-    /// Writes its tables. `path` is where they stand.
+    /// Writes the directive's tables, with `path` as the prefix of their headers.
     fn write_tables(&self, path: &str, into: &mut String) {
         let name = self.form.name();
         for table in &self.tables {
@@ -118,7 +111,7 @@ impl TomlEntry {
     }
 }
 
-/// Writes a file.
+/// Formats the process-wide directives and the servers as a TOML file.
 pub(super) fn write(process: &[TomlEntry], servers: &[TomlServer]) -> String {
     let mut text = String::new();
     write_section(process, "", &mut text);
@@ -133,7 +126,7 @@ pub(super) fn write(process: &[TomlEntry], servers: &[TomlServer]) -> String {
     text
 }
 
-/// Writes directives: the keys have to come before the tables.
+/// Writes directives, with key-value pairs first because TOML requires them before any table.
 fn write_section(entries: &[TomlEntry], path: &str, into: &mut String) {
     let (tables, keys): (Vec<&TomlEntry>, Vec<&TomlEntry>) =
         entries.iter().partition(|entry| entry.has_heading());
@@ -145,13 +138,12 @@ fn write_section(entries: &[TomlEntry], path: &str, into: &mut String) {
     }
 }
 
-/// Writes a key with its value.
 fn key(key: &str, value: &TomlValue, into: &mut String) {
     // Writing to a string does not fail.
     let _ = writeln!(into, "{key} = {}", format_value(value, key.len() + 3));
 }
 
-/// A value behind so many characters.
+/// Formats a value that starts after `before` characters, splitting long arrays over several lines.
 fn format_value(value: &TomlValue, before: usize) -> String {
     let items = match value {
         TomlValue::Flag(yes) => return yes.to_string(),
@@ -171,12 +163,11 @@ fn format_value(value: &TomlValue, before: usize) -> String {
     format!("[{}]", line(&items))
 }
 
-/// Items on a line.
 fn line(items: &[String]) -> String {
     items.join(", ")
 }
 
-/// A table on a line.
+/// Formats a table as an inline table.
 fn inline(table: &TomlTable) -> String {
     let pairs = table
         .iter()
@@ -184,16 +175,16 @@ fn inline(table: &TomlTable) -> String {
     format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "))
 }
 
-/// A word that is a whole number, written as TOML writes it.
+/// Returns `word` if it is an integer in canonical form, which needs no quotes.
 fn number(word: &str) -> Option<String> {
     let number: i64 = word.parse().ok()?;
     (number.to_string() == word).then(|| word.to_owned())
 }
 
-/// A string of TOML.
+/// Formats a text as a TOML string.
 fn quoted(text: &str) -> String {
     toml::Value::from(text).to_string()
 }
 
-/// So long may a line be.
+/// The maximum line width of the output.
 const MAX_WIDTH: usize = 100;

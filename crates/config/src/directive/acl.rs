@@ -1,4 +1,4 @@
-//! `acl`: who may ask what.
+//! The `acl` directive: access control by zone, query type and client network.
 
 use ipnet::IpNet;
 use portolan_proto::Name;
@@ -18,7 +18,6 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::zone::list;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("acl [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("zones")])
@@ -30,45 +29,43 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("acl [ZONES...]")
         PropertyForm::lines("", "rules"),
     ]);
 
-/// What is done about questions for some names.
+/// An `acl` directive: the access policies for queries within some zones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acl {
-    /// Only names within these zones.
+    /// The zones that the policies apply to.
     pub zones: Vec<Name>,
-    /// The first that fits a question decides.
+    /// The policies, in order. The first one that matches a query decides.
     pub policies: Vec<AclPolicy>,
 }
 
-/// What is done about questions of some types, from some networks.
+/// One line of an `acl` directive: an action for queries of some types from some networks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclPolicy {
-    /// What is done.
+    /// The action for matching queries.
     pub action: AclAction,
-    /// Only questions of these types; empty for all.
+    /// The query types to match. Empty matches all.
     pub types: Vec<Rtype>,
-    /// Only clients in these networks; empty for all.
+    /// The client networks to match. Empty matches all.
     pub networks: Vec<IpNet>,
 }
 
-/// What is done about a question.
+/// The action that an ACL policy takes on a matching query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AclAction {
-    /// It passes, whatever later rules say.
+    /// Lets the query pass, skipping later rules.
     Allow,
-    /// REFUSED.
+    /// Answers with REFUSED.
     Block,
-    /// An answer without records.
+    /// Answers with no records.
     Filter,
-    /// No response at all.
+    /// Sends no response.
     Drop,
 }
 
-/// What it does for queries.
 pub(crate) fn note(rule: &Acl) -> String {
     format!("may refuse queries for names within {}", list(&rule.zones))
 }
 
-/// Reads the occurrences of `acl`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -91,7 +88,7 @@ pub(crate) fn setup(
     rules
 }
 
-/// Reads `ACTION [type TYPE...] [net RANGE...]`.
+/// Parses `ACTION [type TYPE...] [net RANGE...]`.
 fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<AclPolicy, ConfigError> {
     let Some(action) = AclAction::parse(&words.current().text) else {
         let word = &words.current().text;
@@ -132,7 +129,8 @@ fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<AclPolicy, ConfigError>
     Ok(policy)
 }
 
-/// Reads the name of a section and its words; none of them if one is `*`.
+/// Consumes a `type` or `net` section and returns its values, or an empty list if one of them is
+/// `*`.
 fn read_section<'a>(words: &mut ArgumentCursor<'a>) -> Result<Vec<&'a Token>, ConfigError> {
     let name = words.expect()?;
     let ends = |token: &Token| {
@@ -154,10 +152,8 @@ fn read_section<'a>(words: &mut ArgumentCursor<'a>) -> Result<Vec<&'a Token>, Co
     Ok(found)
 }
 
-// === impl AclAction ===
-
 impl AclAction {
-    /// Reads the name of an action.
+    /// Parses the name of an action, ignoring case.
     fn parse(text: &str) -> Option<Self> {
         Some(match text.to_ascii_lowercase().as_str() {
             "allow" => Self::Allow,

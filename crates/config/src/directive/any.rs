@@ -1,19 +1,16 @@
-//! `any`: questions of type ANY get one small record.
+//! The `any` directive: answers queries of type ANY with one small record.
 
 use crate::form::DirectiveForm;
 use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("any");
 
-/// What it does for queries.
 pub(crate) fn note((): &()) -> String {
     "answers queries of type ANY with one small record".to_owned()
 }
 
-/// Reads the occurrences of `any`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

@@ -1,4 +1,4 @@
-//! `auto`: answers from all zone files of a directory.
+//! The `auto` directive: serves all zone files in a directory.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,7 +20,6 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("auto [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("zones")])
@@ -36,24 +35,24 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("auto [ZONES...]")
         PropertyForm::word("reload DURATION"),
     ]);
 
-/// A directory of zone files.
+/// An `auto` directive: a directory of zone files, and the rule that maps file names to zones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneDirectory {
-    /// The directory. It may be missing.
+    /// The directory, which need not exist.
     pub path: PathBuf,
-    /// The regular expression, which is known to compile, that finds something in the
-    /// name of a zone file. Default `db\.(.*)`.
+    /// The regular expression that matches the names of zone files, already validated. Default
+    /// `db\.(.*)`.
     pub pattern: String,
-    /// The zone of a file: `{1}` is what the first group has found. Default `{1}`.
+    /// The template for a file's zone name, in which `{1}` is the first capture group. Default
+    /// `{1}`.
     pub template: String,
-    /// Files of zones that are not within these are left out. Default the block's.
+    /// The zones to serve; files for zones outside them are skipped. Defaults to the block's zones.
     pub zones: Vec<Name>,
-    /// How often the directory is looked at even if no change is reported; `None` for
-    /// never. Default 1 min.
+    /// The interval at which the directory is rescanned even without a change notification, or
+    /// `None` for never. Default 1 min.
     pub reload: Option<Duration>,
 }
 
-/// Reads the occurrences of `auto`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -77,7 +76,7 @@ pub(crate) fn setup(
                     auto.reload = read_reload(words, scope)?;
                     Ok(())
                 }
-                // Aliases are followed anyway.
+                // Accepted for compatibility: CNAMEs are always followed.
                 "upstream" => {
                     words.rest();
                     Ok(())
@@ -96,14 +95,14 @@ pub(crate) fn setup(
     directories
 }
 
-/// Reads `DIRECTORY [REGEXP TEMPLATE]`.
+/// Parses `DIRECTORY [REGEXP TEMPLATE]`.
 fn read_directory(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
     auto: &mut ZoneDirectory,
 ) -> Result<(), ConfigError> {
     let directory = words.expect()?;
-    // An empty word, as an unset variable gives, must not stand for the root directory.
+    // An empty word, such as from an unset variable, must not be taken as the root directory.
     if !directory.text.is_empty() {
         auto.path = scope.path(&directory.text);
         if !auto.path.exists() {

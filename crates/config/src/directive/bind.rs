@@ -1,4 +1,4 @@
-//! `bind`: the addresses a server block listens on.
+//! The `bind` directive: the addresses that a server block listens on.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -14,37 +14,33 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("bind ADDRESS|INTERFACE...")
     .shaped(TomlShape::Arguments)
     .arguments(&[ArgumentForm::words("bind")])
     .properties(&[PropertyForm::words("except ADDRESS|INTERFACE...")]);
 
-/// One `bind` of a server block. Several add up.
+/// One `bind` directive of a server block. The addresses of several are combined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bind {
-    /// Where to listen, at least one.
+    /// The addresses and interfaces to listen on. Never empty.
     pub addresses: Vec<BindTarget>,
-    /// Where not to listen, although `addresses` has it.
+    /// The addresses and interfaces to exclude from `addresses`.
     pub except: Vec<BindTarget>,
 }
 
-/// An address, or an interface that stands for its addresses.
+/// An argument of `bind`: an IP address, or an interface whose addresses are used.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BindTarget {
     /// An address; a link-local one may name its interface.
     Address {
-        /// The address.
+        /// The IP address.
         address: IpAddr,
-        /// The part after `%`.
+        /// The interface after `%`, for a link-local address.
         scope: Option<String>,
     },
-    /// An interface by name. Whether it exists is known when the listener is
-    /// opened.
+    /// An interface name. Its existence is checked only when the listener is opened.
     Interface(String),
 }
-
-// === impl BindTarget ===
 
 impl fmt::Display for BindTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -62,7 +58,6 @@ impl fmt::Display for BindTarget {
     }
 }
 
-/// Reads the occurrences of `bind`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -89,7 +84,7 @@ pub(crate) fn setup(
         .collect()
 }
 
-/// Reads the targets that are left.
+/// Parses the remaining words as bind targets. At least one is required.
 fn targets(words: &mut ArgumentCursor<'_>) -> Result<Vec<BindTarget>, ConfigError> {
     words
         .expect_rest()?
@@ -98,7 +93,7 @@ fn targets(words: &mut ArgumentCursor<'_>) -> Result<Vec<BindTarget>, ConfigErro
         .collect()
 }
 
-/// The target a word says.
+/// Parses a word as an address or an interface name.
 fn target(words: &ArgumentCursor<'_>, token: &Token) -> Result<BindTarget, ConfigError> {
     let text = token.text.as_str();
     let (address, scope) = match text.split_once('%') {
@@ -121,7 +116,7 @@ fn target(words: &ArgumentCursor<'_>, token: &Token) -> Result<BindTarget, Confi
     Ok(BindTarget::Interface(text.to_owned()))
 }
 
-/// The address and the port of a text that has both.
+/// Splits a text into an address and a port, if it contains both.
 fn with_port(text: &str) -> Option<(IpAddr, &str)> {
     let (host, port) = text.rsplit_once([':', '@', '#'])?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -129,7 +124,7 @@ fn with_port(text: &str) -> Option<(IpAddr, &str)> {
     Some((host.parse().ok()?, port))
 }
 
-/// Whether Linux would let an interface have this name.
+/// Returns whether `text` is a valid Linux interface name.
 fn is_interface_name(text: &str) -> bool {
     // A name that begins with a digit and has dots is a mistyped address
     // rather than an interface.
@@ -140,5 +135,5 @@ fn is_interface_name(text: &str) -> bool {
         && !text.contains(char::is_whitespace)
 }
 
-/// Longest name of an interface, `IFNAMSIZ` without the final zero.
+/// The maximum length of an interface name: `IFNAMSIZ` without the terminating NUL.
 const MAX_INTERFACE_NAME: usize = 15;

@@ -1,4 +1,4 @@
-//! `bufsize`: how large responses over UDP may be.
+//! The `bufsize` directive: limits the size of UDP responses.
 
 use crate::diagnostic::ConfigError;
 use crate::form::ArgumentForm;
@@ -8,16 +8,13 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("bufsize [OCTETS]").arguments(&[ArgumentForm::word("octets")]);
 
-/// What it does for queries.
 pub(crate) fn note(octets: &u16) -> String {
     format!("limits UDP responses to {octets} bytes")
 }
 
-/// Reads the occurrences of `bufsize`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -29,7 +26,7 @@ pub(crate) fn setup(
     Some(Located::new(octets, &directive.name.position))
 }
 
-/// Reads `[OCTETS]`.
+/// Parses `[OCTETS]`.
 fn read(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
     if words.remaining() == 0 {
         return Ok(DEFAULT_SIZE);
@@ -44,8 +41,8 @@ fn read(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
     Ok(octets)
 }
 
-/// What passes every path in one piece (RFC 9715).
+/// The default limit in octets, which avoids fragmentation on practically every path (RFC 9715).
 const DEFAULT_SIZE: u16 = 1232;
 
-/// What a client may be told to take (RFC 6891 §6.2.5).
+/// The valid UDP payload sizes, in octets (RFC 6891 §6.2.5).
 const SIZE_RANGE: std::ops::RangeInclusive<u16> = 512..=4096;

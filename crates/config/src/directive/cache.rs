@@ -1,4 +1,4 @@
-//! `cache`: answers of upstreams are kept for their TTL.
+//! The `cache` directive: caches the answers of upstreams for their TTL.
 
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("cache [TTL] [ZONES...]")
     .arguments(&[ArgumentForm::word("ttl"), ArgumentForm::words("zones")])
     .properties(&[
@@ -37,28 +36,28 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("cache [TTL] [ZONES...
         PropertyForm::flag("flush_on_reload"),
     ]);
 
-/// `success` in TOML.
+/// The TOML keys of `success`.
 const SUCCESS_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
     ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "3600")),
     ArgumentForm::word("min-ttl"),
 ];
 
-/// `denial` in TOML.
+/// The TOML keys of `denial`.
 const DENIAL_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
     ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "1800")),
     ArgumentForm::word("min-ttl"),
 ];
 
-/// `prefetch` in TOML.
+/// The TOML keys of `prefetch`.
 const PREFETCH_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("amount").or(ArgumentFallback::Default("")),
     ArgumentForm::word("duration").or(ArgumentFallback::Default("1m")),
     ArgumentForm::word("percentage"),
 ];
 
-/// `serve_stale` in TOML.
+/// The TOML keys of `serve_stale`.
 const SERVE_STALE_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("duration").or(ArgumentFallback::Default("1h")),
     ArgumentForm::word("refresh").or(ArgumentFallback::Default("immediate")),
@@ -67,89 +66,85 @@ const SERVE_STALE_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("recheck"),
 ];
 
-/// The cache of a server block.
+/// The settings of a server block's `cache` directive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CacheSettings {
-    /// Names that are cached; by default the block's zones.
+    /// The zones whose names are cached. Defaults to the block's zones.
     pub zones: Vec<Name>,
-    /// Answers that hold what was asked for.
+    /// The limits for positive answers.
     pub success: CacheStoreLimits,
-    /// Answers that deny it.
+    /// The limits for negative answers (NXDOMAIN and NODATA).
     pub denial: CacheStoreLimits,
-    /// So many octets are kept in all, at least 64 KiB. Default: in
-    /// proportion to the capacities, 16 MiB for those by default.
+    /// The total size limit in octets, at least 64 KiB. The default is proportional to the
+    /// capacities: 16 MiB for the default ones.
     pub max_size: Option<u64>,
-    /// Refreshing entries before they expire; off by default.
+    /// The settings for refreshing entries before they expire. Off by default.
     pub prefetch: Option<Prefetch>,
-    /// Answering with expired entries; off by default.
+    /// The settings for answering with expired entries. Off by default.
     pub serve_stale: Option<ServeStale>,
-    /// How long a failure is kept, at most 5 min. Default 5 s; zero for not.
+    /// The time for which a SERVFAIL is cached, at most 5 min. Default 5 s; zero disables it.
     pub servfail: Duration,
-    /// Zones whose positive answers are not kept.
+    /// The zones whose positive answers are not cached.
     pub success_disabled: Vec<Name>,
-    /// Zones whose denials are not kept.
+    /// The zones whose negative answers are not cached.
     pub denial_disabled: Vec<Name>,
-    /// Whether an answer from the cache has its TTL as stored, not what is
-    /// left of it.
+    /// Whether cached answers keep their original TTL instead of the remaining one.
     pub keep_ttl: bool,
-    /// Whether a reload empties it, though nothing about it has changed.
+    /// Whether a reload empties the cache even if its settings are unchanged.
     pub flush_on_reload: bool,
 }
 
-/// One of the two halves of a cache.
+/// The capacity and TTL limits of the positive or the negative half of a cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CacheStoreLimits {
-    /// So many messages are kept. Default 9984.
+    /// The maximum number of messages. Default 9984.
     pub capacity: usize,
-    /// Longest life in seconds, at least 1. Default 3600, of denials 1800.
+    /// The maximum TTL in seconds, at least 1. Default 3600, or 1800 for negative answers.
     pub max_ttl: u32,
-    /// Shortest life in seconds. Default 5.
+    /// The minimum TTL in seconds. Default 5.
     pub min_ttl: u32,
 }
 
-/// Refreshing entries that are asked for often, shortly before they expire.
+/// The settings for refreshing popular cache entries shortly before they expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Prefetch {
-    /// So many questions make an entry popular; at least 1.
+    /// The number of queries that makes an entry popular, at least 1.
     pub amount: u32,
-    /// A pause of this length makes it unpopular. Default 1 min.
+    /// The gap between queries after which an entry is no longer popular. Default 1 min.
     pub duration: Duration,
-    /// Share of the TTL that is left when an entry is refreshed, in percent,
-    /// 10..=90. Default 10.
+    /// The percentage of the TTL that remains when an entry is refreshed, 10..=90. Default 10.
     pub percentage: u8,
 }
 
-/// Answering with expired entries (RFC 8767).
+/// The settings for answering with expired cache entries (RFC 8767).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServeStale {
-    /// How long after it expired an entry may be used. Default 1 h.
+    /// The time after its expiry during which an entry may still be served. Default 1 h.
     pub window: Duration,
-    /// Whether the upstream is asked before or after.
+    /// Whether the upstream is queried before or after answering.
     pub refresh: StaleRefresh,
-    /// TTL of a stale answer, in seconds. Default: 1 while the upstream is
-    /// asked, 30 after it has failed.
+    /// The TTL of a stale answer, in seconds. Defaults to 1 while a refresh is in progress, and 30
+    /// after it has failed.
     pub ttl: Option<u32>,
-    /// After a failed refresh, so long no other is tried; at most 5 min.
+    /// The time after a failed refresh during which no other is attempted, at most 5 min.
     pub recheck: Option<Duration>,
-    /// Whether a positive answer is used rather than a denial as long as it may
-    /// be (`serve_stale_policy prefer_positive`).
+    /// Whether a stale positive answer is preferred over a negative one for as long as it may be
+    /// served (`serve_stale_policy prefer_positive`).
     pub prefer_positive: bool,
 }
 
-/// When an expired entry is refreshed.
+/// The order in which an expired cache entry is served and refreshed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StaleRefresh {
-    /// Answer first, then ask.
+    /// Answers with the expired entry, then refreshes it.
     Immediate,
-    /// Ask first; answer with the expired entry when that fails.
+    /// Queries the upstream first, and answers with the expired entry only if that fails.
     Verify {
-        /// How long to wait for the upstream; `None` for as long as the
-        /// upstream's own limit is.
+        /// The time to wait for the upstream, or `None` to use the upstream's own timeout.
         timeout: Option<Duration>,
     },
 }
 
-/// Reads the occurrences of `cache`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -205,7 +200,7 @@ pub(crate) fn setup(
     Some(Located::new(cache, &directive.name.position))
 }
 
-/// Reads `[TTL] [ZONES…]`.
+/// Parses `[TTL] [ZONES…]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -252,7 +247,6 @@ fn ttl_with_unit(text: &str) -> Option<Duration> {
     SignedDuration::parse(text).ok()?.non_negative()
 }
 
-/// Reads one property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -262,7 +256,7 @@ fn read_property(
         "success" => cache.success = read_store(words, scope, cache.success)?,
         "denial" => cache.denial = read_store(words, scope, cache.denial)?,
         "max_size" => cache.max_size = Some(read_max_size(words)?),
-        // None is enough to be popular: CoreDNS fetches nothing then.
+        // As in CoreDNS, an amount of zero disables prefetching.
         "prefetch" => cache.prefetch = Some(read_prefetch(words, scope)?).filter(|p| p.amount > 0),
         "serve_stale" => cache.serve_stale = read_serve_stale(words)?,
         "servfail" => {
@@ -297,7 +291,7 @@ fn read_property(
     Ok(())
 }
 
-/// Reads `CAPACITY [TTL] [MINTTL]`.
+/// Parses `CAPACITY [TTL] [MINTTL]`.
 fn read_store(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -320,7 +314,7 @@ fn read_store(
     Ok(store)
 }
 
-/// Reads `SIZE`.
+/// Parses `SIZE`.
 fn read_max_size(words: &mut ArgumentCursor<'_>) -> Result<u64, ConfigError> {
     let size = words.size()?;
     if size < MIN_SIZE {
@@ -333,7 +327,7 @@ fn read_max_size(words: &mut ArgumentCursor<'_>) -> Result<u64, ConfigError> {
     Ok(size)
 }
 
-/// Reads `AMOUNT [DURATION] [PERCENTAGE%]`.
+/// Parses `AMOUNT [DURATION] [PERCENTAGE%]`.
 fn read_prefetch(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -374,7 +368,7 @@ fn read_prefetch(
     Ok(prefetch)
 }
 
-/// Reads `[WINDOW] [immediate [TTL [RECHECK]] | verify [TIMEOUT [TTL [RECHECK]]]]`.
+/// Parses `[WINDOW] [immediate [TTL [RECHECK]] | verify [TIMEOUT [TTL [RECHECK]]]]`.
 fn read_serve_stale(words: &mut ArgumentCursor<'_>) -> Result<Option<ServeStale>, ConfigError> {
     let mut stale = ServeStale {
         window: Duration::from_secs(3600),
@@ -406,7 +400,7 @@ fn read_serve_stale(words: &mut ArgumentCursor<'_>) -> Result<Option<ServeStale>
             }
         };
     }
-    // `auto` leaves it as it is, where something follows.
+    // `auto` keeps the default TTL, so that a later argument can be given.
     if let Some(token) = words.take()
         && token.text != "auto"
     {
@@ -426,7 +420,7 @@ fn read_serve_stale(words: &mut ArgumentCursor<'_>) -> Result<Option<ServeStale>
     Ok(Some(stale).filter(|stale| !stale.window.is_zero()))
 }
 
-/// Reads `prefer_positive`, in any case, as CoreDNS does.
+/// Parses `prefer_positive`, in any case, as CoreDNS does.
 fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
     let token = words.expect()?;
     if !token.text.eq_ignore_ascii_case("prefer_positive") {
@@ -438,7 +432,7 @@ fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
     words.end()
 }
 
-/// Reads `success|denial [ZONES…]`.
+/// Parses `success|denial [ZONES…]`.
 fn read_disable(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -459,7 +453,7 @@ fn read_disable(
     Ok(())
 }
 
-/// A TTL in seconds, which must be at least 1.
+/// Validates a TTL in seconds, which must be at least 1.
 fn positive_ttl(
     words: &ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -473,7 +467,7 @@ fn positive_ttl(
     Ok(scope.clamp(token, ttl, 1..=u32::MAX))
 }
 
-/// A duration of whole seconds.
+/// Parses a duration that must be a whole number of seconds.
 fn whole_seconds(words: &ArgumentCursor<'_>, token: &Token) -> Result<u32, ConfigError> {
     let duration = words.duration_of(token, "serve_stale TTL")?;
     u32::try_from(duration.as_secs())
@@ -490,11 +484,11 @@ fn whole_seconds(words: &ArgumentCursor<'_>, token: &Token) -> Result<u32, Confi
         })
 }
 
-/// Messages a half of the cache keeps by default.
+/// The default number of messages in each half of the cache.
 const DEFAULT_CAPACITY: usize = 9984;
 
-/// Octets of the smallest cache.
+/// The minimum `max_size`, in octets.
 const MIN_SIZE: u64 = 64 << 10;
 
-/// RFC 2308 §7.1: a failure is kept for five minutes at most.
+/// The maximum time for which a failure may be cached (RFC 2308 §7.1).
 const MAX_SERVFAIL: Duration = Duration::from_secs(300);

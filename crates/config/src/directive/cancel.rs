@@ -1,4 +1,4 @@
-//! `cancel`: how long a client waits for an answer at most.
+//! The `cancel` directive: the maximum time that a client waits for an answer.
 
 use std::time::Duration;
 
@@ -10,16 +10,13 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("cancel [DURATION]").arguments(&[ArgumentForm::word("duration")]);
 
-/// What it does for queries.
 pub(crate) fn note(after: &Duration) -> String {
     format!("cancels a query after {after:?}")
 }
 
-/// Reads the occurrences of `cancel`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -31,7 +28,7 @@ pub(crate) fn setup(
     Some(Located::new(duration, &directive.name.position))
 }
 
-/// Reads `[DURATION]`.
+/// Parses `[DURATION]`.
 fn read(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     if words.remaining() == 0 {
         return Ok(DEFAULT_TIMEOUT);
@@ -44,5 +41,5 @@ fn read(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     Ok(duration)
 }
 
-/// What CoreDNS has: stub resolvers ask again after five seconds.
+/// The default of CoreDNS, chosen because stub resolvers retry after five seconds.
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(5001);

@@ -1,4 +1,4 @@
-//! `chaos`: what the server says of itself to questions of class CH.
+//! The `chaos` directive: the server's answers to queries of class CH, such as `version.bind`.
 
 use crate::form::ArgumentFallback;
 use crate::form::ArgumentForm;
@@ -8,28 +8,25 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("chaos [VERSION] [AUTHORS...]")
     .arguments(&[
         ArgumentForm::word("version").or(ArgumentFallback::Default("")),
         ArgumentForm::words("authors"),
     ]);
 
-/// What the server says of itself.
+/// The version and authors that the `chaos` directive reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChaosSettings {
-    /// Its version; `None` for the true one.
+    /// The version string to report, or `None` for the real version.
     pub version: Option<String>,
-    /// Who has made it.
+    /// The author names to report.
     pub authors: Vec<String>,
 }
 
-/// What it does for queries.
 pub(crate) fn note(_: &ChaosSettings) -> String {
     "answers CHAOS class queries such as version.bind".to_owned()
 }
 
-/// Reads the occurrences of `chaos`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

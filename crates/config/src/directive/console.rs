@@ -1,4 +1,4 @@
-//! `console`: where the pages and the API are, and who may read them.
+//! The `console` directive: the address of the web console and the API, and who may access them.
 
 use std::fmt;
 use std::path::Path;
@@ -21,7 +21,6 @@ use crate::secret_file::read_file;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("console [ADDRESS|off]")
     .shaped(TomlShape::Process)
     .negated(OFF)
@@ -32,36 +31,36 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("console [ADDRESS|off]
         PropertyForm::word("token_file PATH"),
     ]);
 
-/// The pages and the API. One in any block is enough for the process.
+/// The settings of the web console and the API. One directive in any block applies to the whole
+/// process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsoleSettings {
-    /// Where they are.
+    /// The address at which the console is served.
     pub endpoint: ConsoleEndpoint,
-    /// Who may read them. `None` for clients of this host and of private networks.
+    /// The clients that may access the console. `None` allows this host and private networks.
     pub allow_from: Option<AllowFrom>,
-    /// Names that lead to them, beside those that are known here.
+    /// Additional host names under which the console may be accessed, besides the local names.
     pub hosts: Vec<Name>,
-    /// What opens them to whoever has it.
+    /// The token that grants access from any address.
     pub token: Option<ConsoleToken>,
 }
 
-/// Where the pages and the API are.
+/// The address at which the web console and the API are served.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ConsoleEndpoint {
     /// At every `health` address. The default.
     #[default]
     Health,
-    /// At an address of their own alone.
+    /// Only at a dedicated address.
     Address(ListenAddress),
-    /// At no port.
+    /// Not served on any port.
     Off,
 }
 
-/// What opens the pages and the API to whoever has it. Not shown.
+/// A secret token that grants access to the console and the API. `Debug` hides its value.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConsoleToken(pub Arc<[u8]>);
 
-/// Reads the occurrences of `console`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -98,7 +97,7 @@ pub(crate) fn setup(
     Some(Located::new(console, &directive.name.position))
 }
 
-/// Reads `[ADDRESS|off]`.
+/// Parses `[ADDRESS|off]`.
 fn read_console_endpoint(words: &mut ArgumentCursor<'_>) -> Result<ConsoleEndpoint, ConfigError> {
     if words.peek().is_some_and(|token| token.text == OFF) {
         words.expect()?;
@@ -109,12 +108,12 @@ fn read_console_endpoint(words: &mut ArgumentCursor<'_>) -> Result<ConsoleEndpoi
     Ok(address.map_or(ConsoleEndpoint::Health, ConsoleEndpoint::Address))
 }
 
-/// Reads the token of a file, which is all that stands there.
+/// Reads a token from a file that contains nothing else, ignoring surrounding whitespace.
 fn read_token(path: &Path) -> Result<ConsoleToken, String> {
     let octets = read_file(path).map_err(|error| error.to_string())?;
     let token = octets.trim_ascii();
     let length = token.len();
-    // It is sent as a word of a line.
+    // The token is sent as one word of an HTTP header.
     if !token.iter().all(u8::is_ascii_graphic) {
         return Err(format!(
             "the token must be a single word of ASCII characters: {REMEDY}"
@@ -134,11 +133,10 @@ impl fmt::Debug for ConsoleToken {
     }
 }
 
-/// The word for no address at all.
+/// The argument that disables the console.
 const OFF: &str = "off";
 
-/// So long, in octets, is the shortest token.
+/// The minimum length of a token, in octets.
 const MIN_TOKEN_LENGTH: usize = 32;
 
-/// How to have a token.
 const REMEDY: &str = "generate one with 'openssl rand -hex 32'";

@@ -1,5 +1,5 @@
-//! `debug`: log messages of the debug level. The process as a whole has them
-//! when one block asks.
+//! The `debug` directive: enables debug logging. If any block contains it, it applies to the whole
+//! process.
 
 use crate::form::DirectiveForm;
 use crate::position::Located;
@@ -7,11 +7,9 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("debug");
 
-/// Reads the occurrences of `debug`, or of another directive that is either
-/// there or not.
+/// Parses the occurrences of `debug`, or of any other directive without arguments or properties.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

@@ -1,4 +1,4 @@
-//! `dns64`: IPv6 addresses for names that have IPv4 ones alone.
+//! The `dns64` directive: synthesizes IPv6 addresses for names that only have IPv4 addresses.
 
 use std::net::Ipv6Addr;
 
@@ -14,7 +14,6 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dns64 [PREFIX]")
     .arguments(&[ArgumentForm::word("prefix")])
     .properties(&[
@@ -23,24 +22,22 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dns64 [PREFIX]")
         PropertyForm::flag("allow_ipv4"),
     ]);
 
-/// How addresses are translated, and for whom.
+/// The settings of the `dns64` directive: the prefix, and the queries that are translated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dns64 {
-    /// What stands before an IPv4 address: 32 to 96 bits, whole octets. Default
+    /// The prefix in which IPv4 addresses are embedded: 32 to 96 bits, in whole octets. Default
     /// `64:ff9b::/96`.
     pub prefix: Ipv6Net,
     /// Whether names with IPv6 addresses are translated, too.
     pub translate_all: bool,
-    /// Whether clients that ask over IPv4 get translated addresses, too.
+    /// Whether clients that query over IPv4 also get translated addresses.
     pub allow_ipv4: bool,
 }
 
-/// What it does for queries.
 pub(crate) fn note(dns64: &Dns64) -> String {
     format!("translates IPv4 addresses into {}", dns64.prefix)
 }
 
-/// Reads the occurrences of `dns64`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -71,14 +68,14 @@ pub(crate) fn setup(
     Some(Located::new(dns64, &directive.name.position))
 }
 
-/// The prefix that a word says.
+/// Parses and validates a DNS64 prefix.
 fn prefix(words: &ArgumentCursor<'_>, token: &Token) -> Result<Ipv6Net, ConfigError> {
     let text = &token.text;
     let prefix: Ipv6Net = text.parse().map_err(|_| {
         let message = format!("invalid CIDR address: {text} (an IPv6 prefix, as 64:ff9b::/96)");
         words.error_at(token, message)
     })?;
-    // RFC 6052 §2.2; CoreDNS takes any whole octets.
+    // RFC 6052 §2.2 lists fewer lengths, but CoreDNS accepts any whole number of octets.
     let length = prefix.prefix_len();
     if !(32..=96).contains(&length) || !length.is_multiple_of(8) {
         let message = format!("invalid prefix length {length} (32, 40, 48, 56, 64 or 96): {text}");
@@ -87,7 +84,7 @@ fn prefix(words: &ArgumentCursor<'_>, token: &Token) -> Result<Ipv6Net, ConfigEr
     Ok(prefix.trunc())
 }
 
-/// The prefix that all may use (RFC 6052 §2.1).
+/// Returns the Well-Known Prefix `64:ff9b::/96` (RFC 6052 §2.1).
 fn well_known() -> Ipv6Net {
     let address = Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0, 0);
     Ipv6Net::new_assert(address, 96)

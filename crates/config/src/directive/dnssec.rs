@@ -1,4 +1,5 @@
-//! `dnssec`: zones that are signed here. Their keys are read by whoever signs.
+//! The `dnssec` directive: the zones that this server signs. The signer, not this module, reads the
+//! keys.
 
 use std::path::PathBuf;
 
@@ -15,7 +16,6 @@ use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 use crate::zone::list;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dnssec [ZONES...]")
     .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
@@ -29,18 +29,18 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dnssec [ZONES...]")
         PropertyForm::word("cache_capacity CAPACITY"),
     ]);
 
-/// Which zones are signed, and how.
+/// The settings of the `dnssec` directive: the zones to sign, their keys and the kind of denial.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dnssec {
-    /// The zones within these are signed. Default the block's.
+    /// Zones at or below these names are signed. Defaults to the block's zones.
     pub zones: Vec<Name>,
-    /// The keys; at least one.
+    /// The signing keys. Never empty.
     pub keys: Vec<Located<DnssecKey>>,
     /// Whether denials are compact (RFC 9824). By default they come from the NSEC chain.
     pub is_compact: bool,
-    /// Whether the zones have CDS and CDNSKEY records. Default no.
+    /// Whether CDS and CDNSKEY records are published. Default no.
     pub has_cds: bool,
-    /// How many signatures are kept beyond one for each record. Default 10000.
+    /// The number of signatures cached in addition to one per record. Default 10000.
     pub cache_capacity: u32,
 }
 
@@ -62,8 +62,6 @@ const ALGORITHMS: [(&str, u8); 5] = [
     ("ED25519", 15),
 ];
 
-// === impl DnssecKey ===
-
 impl DnssecKey {
     /// Returns the number of an algorithm that is given by mnemonic or number, if it can sign.
     pub fn algorithm(text: &str) -> Option<u8> {
@@ -77,21 +75,17 @@ impl DnssecKey {
     }
 }
 
-// === impl Dnssec ===
-
 impl Dnssec {
-    /// Whether a zone is signed.
+    /// Returns whether the zone at `apex` is signed.
     pub fn covers(&self, apex: &Name) -> bool {
         self.zones.iter().any(|zone| apex.is_within(zone))
     }
 }
 
-/// What it does for queries.
 pub(crate) fn note(dnssec: &Dnssec) -> String {
     format!("signs the zones within {}", list(&dnssec.zones))
 }
 
-/// Reads the occurrences of `dnssec`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -144,7 +138,7 @@ pub(crate) fn setup(
     Some(Located::new(dnssec, &directive.name.position))
 }
 
-/// Reads `file KEY...`. A key may be named by either of its files, or by both.
+/// Parses `file KEY...`. A key may be named by either of its files, or by both.
 fn read_keys(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveScope<'_>,
@@ -169,7 +163,7 @@ fn read_keys(
     Ok(())
 }
 
-/// Reads `FILE ALGORITHM`.
+/// Parses `FILE ALGORITHM`.
 fn read_pem_key(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveScope<'_>,

@@ -1,4 +1,4 @@
-//! `dnstap`: queries and responses for a collector.
+//! The `dnstap` directive: sends queries and responses to a collector.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -17,7 +17,6 @@ use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
         .shaped(TomlShape::Tables)
@@ -33,37 +32,36 @@ pub(crate) const FORM: DirectiveForm =
             PropertyForm::word("extra TEXT"),
         ]);
 
-/// Who is told of queries, and what.
+/// The settings of a `dnstap` directive: the destination and the content of its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dnstap {
-    /// Where messages go.
+    /// The destination of the messages.
     pub endpoint: DnstapEndpoint,
-    /// Whether they include the queries and responses themselves.
+    /// Whether the messages include the full queries and responses.
     pub full: bool,
-    /// Most octets that wait. Default 1 MiB.
+    /// The maximum number of octets queued for the destination. Default 1 MiB.
     pub buffer: usize,
-    /// The name of the server; `None` for that of the host.
+    /// The server identity in the messages, or `None` for the host name.
     pub identity: Option<String>,
-    /// Its version; `None` for the true one.
+    /// The server version in the messages, or `None` for the real version.
     pub version: Option<String>,
-    /// Any text.
+    /// Free text for the `extra` field of the messages.
     pub extra: String,
 }
 
-/// Where messages go.
+/// The destination of dnstap messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DnstapEndpoint {
-    /// To a Unix socket.
+    /// A Unix socket.
     Unix(PathBuf),
-    /// Over TCP.
+    /// A collector reached over TCP.
     Tcp(ListenAddress),
-    /// Over TLS.
+    /// A collector reached over TLS.
     Tls(ListenAddress),
-    /// Into a file.
+    /// A file.
     File(PathBuf),
 }
 
-/// Reads the occurrences of `dnstap`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -74,12 +72,9 @@ pub(crate) fn setup(
         .collect()
 }
 
-/// What it does.
 pub(crate) fn note(dnstap: &Dnstap) -> String {
     format!("logs queries to {}", dnstap.endpoint)
 }
-
-// === impl DnstapEndpoint ===
 
 impl fmt::Display for DnstapEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -92,7 +87,6 @@ impl fmt::Display for DnstapEndpoint {
     }
 }
 
-/// Reads one occurrence.
 fn read(scope: &mut DirectiveScope<'_>, directive: &RawDirective) -> Option<Located<Dnstap>> {
     let mut words = ArgumentCursor::arguments(scope.plugin, directive);
     let first = scope.sink.ok_or_record(words.expect())?;
@@ -144,7 +138,7 @@ fn read_arguments(
             .filter(|it| (1..=4096).contains(it))
             .ok_or_else(wrong)
     };
-    // CoreDNS has a queue before its buffer; here the buffer is the only bound.
+    // CoreDNS has a queue in front of its buffer. Here the buffer is the only limit.
     let (mebibytes, _queue) = (number()?, number()?);
     words.end()?;
     Ok(Dnstap {
@@ -157,7 +151,6 @@ fn read_arguments(
     })
 }
 
-/// Reads an endpoint.
 fn read_endpoint(text: &str, scope: &DirectiveScope<'_>) -> Result<DnstapEndpoint, String> {
     let address = |text| ListenAddress::parse(text).map_err(|error| error.to_string());
     match text.split_once("://").unwrap_or(("unix", text)) {
@@ -175,6 +168,6 @@ fn read_endpoint(text: &str, scope: &DirectiveScope<'_>) -> Result<DnstapEndpoin
     }
 }
 
-/// What is said of CoreDNS's properties about TLS.
+/// The warning for the TLS properties of CoreDNS, which are ignored.
 const TLS_PROPERTY_WARNING: &str = "this line is ignored: the collector is always verified with the system's CA certificates; \
      set SSL_CERT_FILE to use a private CA";

@@ -1,7 +1,6 @@
-//! `docker-cluster`: names from the labels of containers.
+//! The `docker-cluster` directive: names from the labels of containers.
 //!
-//! The environment comes after the file: what it sets replaces what the file
-//! says, as in Joyride.
+//! As in Joyride, environment variables override the file.
 
 mod check;
 mod cluster;
@@ -35,7 +34,6 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("docker-cluster").properties(&[
     PropertyForm::words("docker_socket URL..."),
     PropertyForm::words("host_ip ADDRESS..."),
@@ -80,32 +78,30 @@ pub use secret::ClusterSecret;
 pub use values::ClusterAddress;
 pub use values::ClusterSeed;
 
-/// Names from the labels of containers.
+/// The settings of the `docker-cluster` directive, which serves names from container labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DockerCluster {
     /// The Docker Engines to watch. Empty for `DOCKER_HOST`, or else the
     /// default socket.
     pub endpoints: Vec<DockerEndpoint>,
-    /// Where the names point.
+    /// The host addresses that the names point to.
     pub host: HostAddresses,
-    /// Labels that hold names, most important first. Default
-    /// `coredns.host.name` and `joyride.host.name`.
+    /// The labels that contain names, in order of precedence. Default `coredns.host.name` and
+    /// `joyride.host.name`.
     pub labels: Vec<String>,
-    /// Whether the rules of Traefik's routers, as labels have them, name
-    /// containers as well. Default no.
+    /// Whether Traefik router rules in labels also provide names. Default no.
     pub traefik_labels: bool,
-    /// Prefixes of the labels of caddy-docker-proxy whose sites name containers as
-    /// well. Default none.
+    /// The label prefixes of caddy-docker-proxy whose sites also provide names. Default none.
     pub caddy_labels: Vec<String>,
-    /// Whether the variables that nginx-proxy reads name containers as well. Default no.
+    /// Whether the environment variables of nginx-proxy also provide names. Default no.
     pub nginx_proxy: bool,
-    /// Patterns that make names of what is known of a container. Default none.
+    /// The patterns that derive names from container metadata. Default none.
     pub names: Vec<NamePattern>,
-    /// Whether names point to the container's own address instead of the host's, and in
-    /// which networks it is looked for; none for the one that is its way out. Default no.
+    /// If set, names point to the container's own address in these networks instead of the host's.
+    /// An empty list selects the network of the container's default route. Default `None`.
     pub own_networks: Option<Vec<String>>,
-    /// Containers that patterns and the labels of other tools name: those that
-    /// match one of these. Default all.
+    /// Patterns and the labels of other tools apply only to containers that match one of these
+    /// selectors. Empty, the default, matches all.
     pub only: Vec<LabelSelector>,
     /// The zones that the names of local containers must be in. Default none, which allows all
     /// names except those that are too dangerous to redirect.
@@ -114,60 +110,56 @@ pub struct DockerCluster {
     pub swarm: bool,
     /// TTL in seconds, 0..=2147483647. Default 60.
     pub ttl: u32,
-    /// Which unknown names the next stage is asked for.
+    /// The unknown names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
     /// Whether types other than A, AAAA and PTR of a known name go to the
     /// next stage. Default no.
     pub fallthrough_unsupported: bool,
-    /// The answer to an unknown name. Default none at all.
+    /// The response to an unknown name. By default the query is dropped.
     pub unknown_action: UnknownAction,
-    /// How long the names of a stopped container stay. Default 5 s.
+    /// The time for which the names of a stopped container are still served. Default 5 s.
     pub linger: Duration,
-    /// Whether the names of a stopped container stay after that as well, until it is
-    /// removed. Default no.
+    /// Whether the names of a stopped container are served beyond `linger`, until it is removed.
+    /// Default no.
     pub keeps_stopped: bool,
     /// Whether a container with a health check must be healthy. Default no.
     pub healthy_only: bool,
-    /// Whether labels may have addresses of other hosts checked. Default no.
+    /// Whether labels may request health checks of addresses on other hosts. Default no.
     pub checks_anywhere: bool,
-    /// Whether addresses answer with their names (PTR). Default yes.
+    /// Whether PTR records are served for the addresses. Default yes.
     pub reverse: bool,
     /// TTL of a negative answer in seconds. Default 30.
     pub negative_ttl: u32,
-    /// Whether clients get the addresses of their own network alone, where a name has
-    /// several, and which networks there are; none for those that the server finds out.
-    /// Default no.
+    /// If set, a client gets only the addresses in its own network when a name has several. The
+    /// list defines the networks; an empty list uses the host's. Default `None`.
     pub localise_queries: Option<Vec<IpNet>>,
-    /// So many names may one container have, 1..=10000. Default 100.
+    /// The maximum number of names per container, 1..=10000. Default 100.
     pub max_names: usize,
-    /// A name of the host itself. Default none; from `JOYRIDE_HOSTNAME`, if
-    /// `JOYRIDE_HOSTNAME_DNS_ENTRY` says yes.
+    /// A name for the host itself, from `JOYRIDE_HOSTNAME` if `JOYRIDE_HOSTNAME_DNS_ENTRY` is true.
+    /// Default none.
     pub host_name: Option<Name>,
-    /// Sharing names with other servers.
+    /// The settings for sharing names with other servers.
     pub cluster: ClusterOptions,
 }
 
-/// Where the API of a Docker Engine is: a URL with one of the schemes `unix`,
-/// `tcp`, `http`, `https`.
+/// The URL of a Docker Engine API, with the scheme `unix`, `tcp`, `http` or `https`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DockerEndpoint(String);
 
-/// The addresses the names of containers point to.
+/// The host addresses that the names of containers point to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostAddresses {
-    /// Addresses as given, of either family.
+    /// The configured IPv4 and IPv6 addresses.
     pub addresses: Vec<IpAddr>,
-    /// Words for the public address among them.
+    /// The configured keywords that refer to the public address, such as `wan`.
     pub public: Vec<AddressTarget>,
-    /// Whether the address of the default route is found out and added: when
-    /// none is given, or `0.0.0.0` is.
+    /// Whether the address of the default route is detected and added. True if no address is given,
+    /// or if `0.0.0.0` is.
     pub detect: bool,
 }
 
-// === impl DockerEndpoint ===
-
 impl DockerEndpoint {
-    /// Reads a URL, or the bare path of a socket.
+    /// Parses a URL or an absolute socket path. Returns `None` if it is neither.
     pub fn parse(text: &str) -> Option<Self> {
         if text.starts_with('/') {
             return Some(Self(format!("unix://{text}")));
@@ -181,7 +173,7 @@ impl DockerEndpoint {
         known.then(|| Self(text.to_owned()))
     }
 
-    /// The URL.
+    /// Returns the URL.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -193,10 +185,8 @@ impl fmt::Display for DockerEndpoint {
     }
 }
 
-// === impl HostAddresses ===
-
 impl HostAddresses {
-    /// None given.
+    /// Returns the default, in which the address is detected automatically.
     pub(crate) fn detected() -> Self {
         Self {
             addresses: Vec::new(),
@@ -205,7 +195,7 @@ impl HostAddresses {
         }
     }
 
-    /// Reads addresses; the first that is none is the error.
+    /// Parses addresses and public address keywords. The error is the first invalid text.
     pub(crate) fn parse<'t>(texts: impl IntoIterator<Item = &'t str>) -> Result<Self, &'t str> {
         let mut host = Self {
             addresses: Vec::new(),
@@ -229,7 +219,7 @@ impl HostAddresses {
     }
 }
 
-/// Reads the occurrences of `docker-cluster`, which add up.
+/// Parses the occurrences of `docker-cluster`, whose properties are combined.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -309,7 +299,6 @@ pub(crate) fn setup(
     Some(Located::new(docker, position))
 }
 
-/// Reads one property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     docker: &mut DockerCluster,
@@ -381,7 +370,7 @@ fn read_property(
     words.end()
 }
 
-/// Reads how long names stay.
+/// Parses the duration of `linger`.
 fn read_linger(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     let word = words.peek().filter(|word| !word.text.is_empty());
     match word.filter(|word| word.text.chars().all(char::is_alphabetic)) {
@@ -396,14 +385,13 @@ fn read_linger(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> 
     }
 }
 
-/// Reads `IP…`.
+/// Parses `IP…`.
 pub(crate) fn read_host(words: &mut ArgumentCursor<'_>) -> Result<HostAddresses, ConfigError> {
     let tokens = words.expect_rest()?;
     HostAddresses::parse(tokens.iter().map(|token| token.text.as_str()))
         .map_err(|text| words.error(format!("invalid host_ip: {text} (an IPv4 or IPv6 address)")))
 }
 
-/// Reads a TTL.
 pub(crate) fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     let token = words.expect()?;
     parse_ttl(&token.text).ok_or_else(|| {
@@ -414,14 +402,14 @@ pub(crate) fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigErro
     })
 }
 
-/// The TTL a text says.
+/// Parses a TTL in seconds. Returns `None` if it is not in `0..=MAX_TTL`.
 pub(crate) fn parse_ttl(text: &str) -> Option<u32> {
     parse_integer(text)
         .and_then(|ttl| u32::try_from(ttl).ok())
         .filter(|ttl| *ttl <= MAX_TTL)
 }
 
-/// Says what an endpoint looks like.
+/// Returns the error message for an invalid engine endpoint.
 fn bad_endpoint(what: &str, text: &str) -> String {
     let remedy = if text.contains(':') && !text.contains('/') {
         format!("write tcp://{text}")
@@ -431,17 +419,17 @@ fn bad_endpoint(what: &str, text: &str) -> String {
     format!("invalid {what}: {text} ({remedy})")
 }
 
-/// Labels that hold names when none is configured.
+/// The labels that contain names, unless others are configured.
 const DEFAULT_LABELS: [&str; 2] = ["coredns.host.name", "joyride.host.name"];
 
-/// How long the names of a stopped container stay unless that is configured.
+/// The default time for which the names of a stopped container are still served.
 const DEFAULT_LINGER: Duration = Duration::from_secs(5);
 
-/// Stands in the place of that time.
+/// The `linger` keyword that keeps names until the container is removed.
 const UNTIL_REMOVED: &str = "until-removed";
 
 /// RFC 2181 §8: a TTL has 31 bits.
 const MAX_TTL: u32 = 0x7fff_ffff;
 
-/// The numbers `max_names` may be.
+/// The valid range of `max_names`.
 const MAX_NAMES: std::ops::RangeInclusive<usize> = 1..=10_000;

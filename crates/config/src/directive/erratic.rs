@@ -1,4 +1,4 @@
-//! `erratic`: answers badly, so that clients can be tested.
+//! The `erratic` directive: drops, truncates or delays responses, for testing clients.
 
 use std::time::Duration;
 
@@ -10,32 +10,30 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("erratic").properties(&[
     PropertyForm::word("drop [AMOUNT]"),
     PropertyForm::word("truncate [AMOUNT]"),
     PropertyForm::words("delay [AMOUNT [DURATION]]"),
 ]);
 
-/// What is done to which responses. They are counted from 0; an amount of 0 is none.
+/// The settings of the `erratic` directive. Responses are numbered from 0, and an amount of 0
+/// disables that behavior.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErraticSettings {
-    /// One in so many queries has no response.
+    /// One in this many queries gets no response.
     pub drop: u32,
     /// Responses whose number has no bit in common with this are marked as truncated.
     pub truncate: u32,
-    /// One in so many responses comes late.
+    /// One in this many responses is delayed.
     pub delay: u32,
-    /// How late.
+    /// The length of the delay.
     pub duration: Duration,
 }
 
-/// What it does for queries.
 pub(crate) fn note(_: &ErraticSettings) -> String {
     "drops, truncates or delays responses, for testing".to_owned()
 }
 
-/// Reads the occurrences of `erratic`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -72,7 +70,7 @@ pub(crate) fn setup(
     Some(Located::new(erratic, &directive.name.position))
 }
 
-/// Reads `[AMOUNT]`.
+/// Parses `[AMOUNT]`.
 fn amount(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     if words.remaining() == 0 {
         return Ok(DEFAULT_AMOUNT);
@@ -80,8 +78,8 @@ fn amount(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     words.count("an amount")
 }
 
-/// Every other one.
+/// The default amount, which affects every other query.
 const DEFAULT_AMOUNT: u32 = 2;
 
-/// Nobody waits for longer, and a response that is late takes room.
+/// The maximum delay. No client waits longer, and delayed responses hold resources.
 const MAX_DELAY: Duration = Duration::from_secs(60);

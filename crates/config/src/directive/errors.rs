@@ -1,4 +1,4 @@
-//! `errors`: failed queries are logged.
+//! The `errors` directive: logs failed queries.
 
 use std::time::Duration;
 
@@ -13,7 +13,6 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("errors [stdout]").properties(&[
     PropertyForm::flag("stacktrace"),
     PropertyForm::tables(
@@ -27,50 +26,48 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("errors [stdout]").pro
     ),
 ]);
 
-/// How failed queries are logged.
+/// The settings of the `errors` directive, which logs failed queries.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct ErrorLog {
     /// Whether a panic is logged with its stack.
     pub stacktrace: bool,
-    /// Which errors are counted instead of logged one by one. The first whose
-    /// pattern matches counts.
+    /// The rules for errors that are counted instead of logged individually. The first one whose
+    /// pattern matches applies.
     pub consolidate: Vec<Located<ConsolidateRule>>,
 }
 
-/// Errors that are counted and reported together.
+/// A `consolidate` rule: matching errors are counted and logged as one report per period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsolidateRule {
-    /// How long errors are counted before the report.
+    /// The time over which errors are counted before they are reported.
     pub period: Duration,
-    /// Which errors: a regular expression that is known to compile, at most
-    /// 10000 characters.
+    /// The regular expression that selects the errors: already validated, and at most 10000
+    /// characters.
     pub pattern: String,
-    /// Level of the report. Default error.
+    /// The log level of the report. Default error.
     pub level: ReportLevel,
     /// Whether the first error of a period is logged as well.
     pub show_first: bool,
 }
 
-/// The level of a report.
+/// A log level, as written in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ReportLevel {
-    /// Broken.
+    /// Something is broken.
     #[default]
     Error,
-    /// Worth an alert.
+    /// Something deserves an alert.
     Warning,
-    /// Worth knowing.
+    /// Informational.
     Info,
-    /// Worth knowing in a search for a cause.
+    /// Useful only for troubleshooting.
     Debug,
 }
 
-/// What it does for queries.
 pub(crate) fn note(_: &ErrorLog) -> String {
     "logs failed queries".to_owned()
 }
 
-/// Reads the occurrences of `errors`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -97,7 +94,7 @@ pub(crate) fn setup(
     Some(Located::new(log, &directive.name.position))
 }
 
-/// Reads `[stdout]`.
+/// Parses `[stdout]`.
 fn read_arguments(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
     if let Some(token) = words.take() {
         words.end()?;
@@ -108,7 +105,7 @@ fn read_arguments(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Reads `DURATION REGEXP [LEVEL] [show_first]`.
+/// Parses `DURATION REGEXP [LEVEL] [show_first]`.
 fn read_consolidate(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -159,7 +156,7 @@ fn read_consolidate(
     Ok(consolidate)
 }
 
-/// Reads a pattern that compiles.
+/// Validates the length and syntax of a pattern, and returns its text.
 fn read_pattern(words: &ArgumentCursor<'_>, pattern: &Token) -> Result<String, ConfigError> {
     let length = pattern.text.chars().count();
     if length > MAX_PATTERN {
@@ -172,5 +169,5 @@ fn read_pattern(words: &ArgumentCursor<'_>, pattern: &Token) -> Result<String, C
     pattern::compile(words, pattern).map(|_| pattern.text.clone())
 }
 
-/// Longest pattern, in characters.
+/// The maximum length of a pattern, in characters.
 const MAX_PATTERN: usize = 10_000;

@@ -1,5 +1,5 @@
-//! `fallthrough [ZONES…]` and `fallthrough_unsupported`, which several
-//! directives have.
+//! The properties `fallthrough [ZONES…]` and `fallthrough_unsupported`, which several directives
+//! share.
 
 use portolan_proto::Name;
 
@@ -8,22 +8,20 @@ use crate::scope::DirectiveScope;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// For which unknown names the next stage is asked.
+/// A `fallthrough` property: the zones in which unknown names are passed to the next stage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fallthrough {
-    /// Names within one of these zones; the root stands for every name.
+    /// The zones that fall through. The root matches every name.
     pub zones: Vec<Name>,
 }
 
-// === impl Fallthrough ===
-
 impl Fallthrough {
-    /// Whether a name goes to the next stage.
+    /// Returns whether an unknown `name` is passed to the next stage.
     pub fn covers(&self, name: &Name) -> bool {
         self.zones.iter().any(|zone| name.is_within(zone))
     }
 
-    /// Reads the zones, none for every name.
+    /// Parses the zones. No arguments means every name.
     pub(crate) fn read(words: &mut ArgumentCursor<'_>) -> Result<Self, ConfigError> {
         let tokens = words.rest();
         let zones = if tokens.is_empty() {
@@ -35,8 +33,8 @@ impl Fallthrough {
     }
 }
 
-/// Whether `fallthrough_unsupported` counts: `written` is the property, if it
-/// is there. Without `fallthrough` it is a mistake.
+/// Returns whether `fallthrough_unsupported` is set, and reports an error if it is set without
+/// `fallthrough`. `written` is the property's token, if present.
 pub(crate) fn unsupported(
     scope: &mut DirectiveScope<'_>,
     written: Option<&Token>,

@@ -1,4 +1,4 @@
-//! `file`: answers from a zone file.
+//! The `file` directive: serves a zone file.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,7 +16,6 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("file FILE [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::word("path"), ArgumentForm::words("zones")])
@@ -26,21 +25,20 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("file FILE [ZONES...]"
         PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
-/// A zone file, and the zones that it is for.
+/// A `file` directive: a zone file and the zones that it is loaded as.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneFile {
-    /// The file. It may be missing.
+    /// The path of the file, which need not exist.
     pub path: PathBuf,
-    /// The zones. Default the block's.
+    /// The zones that the file is loaded as. Defaults to the block's zones.
     pub zones: Vec<Name>,
-    /// How often the file is looked at even if no change is reported; `None` for
+    /// The interval at which the file is checked even without a change notification, or `None` for
     /// never. Default 1 min.
     pub reload: Option<Duration>,
-    /// For which names that do not exist the next stage is asked.
+    /// The nonexistent names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
 }
 
-/// Reads the occurrences of `file`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -62,7 +60,7 @@ pub(crate) fn setup(
     files
 }
 
-/// Reads `FILE [ZONES…]`.
+/// Parses `FILE [ZONES…]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -80,7 +78,6 @@ fn read_arguments(
     })
 }
 
-/// Reads one property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -88,10 +85,10 @@ fn read_property(
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "reload" => file.reload = read_reload(words, scope)?,
-        // The content decides anyway.
+        // Accepted for compatibility: changes are always detected by content.
         "reload_by_mtime" => words.end()?,
         "fallthrough" => file.fallthrough = Some(Fallthrough::read(words)?),
-        // Aliases are followed anyway.
+        // Accepted for compatibility: CNAMEs are always followed.
         "upstream" => {
             words.rest();
         }
@@ -100,7 +97,7 @@ fn read_property(
     Ok(())
 }
 
-/// Reads `DURATION`; zero for never.
+/// Parses `DURATION`, returning `None` for zero, which means never.
 pub(crate) fn read_reload(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -110,5 +107,5 @@ pub(crate) fn read_reload(
     Ok(Some(interval).filter(|interval| !interval.is_zero()))
 }
 
-/// How often files of zones are looked at if nothing else is said.
+/// The default interval at which zone files are checked for changes.
 pub(crate) const DEFAULT_RELOAD: Duration = Duration::from_mins(1);

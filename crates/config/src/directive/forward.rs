@@ -1,4 +1,4 @@
-//! `forward`: queries are asked of other servers.
+//! The `forward` directive: forwards queries to upstream servers.
 
 pub(crate) mod property;
 mod upstream;
@@ -26,7 +26,6 @@ use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 use crate::zone::parse_zones;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("forward FROM TO...")
     .shaped(TomlShape::Tables)
     .arguments(&[
@@ -40,29 +39,29 @@ pub use upstream::UpstreamHost;
 pub use upstream::UpstreamServer;
 pub use upstream::UpstreamTransport;
 
-/// Forwarding of the names below one zone. Several in a block are tried in
-/// the order of the text.
+/// A `forward` directive for the names within one zone. If a block has several, they are tried in
+/// file order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardStanza {
     /// Names within this zone are forwarded.
     pub from: Name,
-    /// The upstreams, 1..=15 with those of files.
+    /// The upstreams: 1..=15, including those listed in files.
     pub to: Vec<Upstream>,
     /// Names within these zones are not forwarded, unless the zone is `from`.
     pub except: Vec<Name>,
-    /// Whether upstreams are asked over TCP only.
+    /// Whether upstreams are queried only over TCP.
     pub force_tcp: bool,
-    /// Whether upstreams are asked over UDP first, however the client asked.
+    /// Whether upstreams are queried over UDP first, even if the client used TCP.
     pub prefer_udp: bool,
-    /// Whether letters of names are in upper or lower case by chance over UDP.
+    /// Whether the letter case of query names is randomized over UDP (DNS 0x20).
     pub case_randomization: bool,
-    /// How long an idle connection is kept. Default 10 s.
+    /// The time for which an idle connection is kept. Default 10 s.
     pub expire: Duration,
-    /// How long a connection is kept at all; `None` for ever.
+    /// The maximum lifetime of a connection, or `None` for no limit.
     pub max_age: Option<Duration>,
-    /// Idle connections kept for each upstream; `None` for any number.
+    /// The maximum number of idle connections per upstream, or `None` for no limit.
     pub max_idle_connections: Option<u32>,
-    /// How long a response is waited for, above zero. Default 2 s.
+    /// The time to wait for a response, which is above zero. Default 2 s.
     pub read_timeout: Duration,
     /// An upstream with more failed probes than this is down; 0 for never.
     /// Default 2.
@@ -72,27 +71,28 @@ pub struct ForwardStanza {
     pub max_connect_attempts: Option<u32>,
     /// Certificates for encrypted upstreams.
     pub tls: Option<TlsFiles>,
-    /// Name that encrypted upstreams must prove.
+    /// The name that the certificates of encrypted upstreams must match.
     pub tls_server_name: Option<String>,
-    /// Which upstream is asked first.
+    /// The policy that selects the first upstream to query.
     pub policy: ForwardPolicy,
-    /// Probing of upstreams that failed.
+    /// The settings for probing failed upstreams.
     pub health_check: HealthCheck,
-    /// Queries in flight at once; the rest are refused. `None` for any number.
+    /// The maximum number of queries in flight, beyond which queries are refused. `None` means no
+    /// limit.
     pub max_concurrent: Option<u32>,
     /// Whether special-use names are forwarded like others.
     pub forward_special_names: bool,
-    /// Responses with these codes make the next `forward` be asked.
+    /// The response codes that pass the query on to the next `forward` directive.
     pub next: BTreeSet<Rcode>,
-    /// Whether an empty response makes the next `forward` be asked.
+    /// Whether an empty response passes the query on to the next `forward` directive.
     pub next_on_nodata: bool,
     /// Whether a query fails at once when every upstream is down.
     pub failfast: bool,
-    /// Responses with these codes make the next upstream be asked.
+    /// The response codes that cause a retry at the next upstream.
     pub failover: BTreeSet<Rcode>,
-    /// How DNS over HTTPS asks.
+    /// The HTTP method for DNS over HTTPS.
     pub doh_method: DohMethod,
-    /// Local address that queries leave from.
+    /// The local address from which queries are sent.
     pub source_address: Option<IpAddr>,
     /// Servers that resolve upstreams given by host name; empty for the
     /// system's.
@@ -102,43 +102,43 @@ pub struct ForwardStanza {
     pub allow_from: Option<AllowFrom>,
 }
 
-/// Which upstream is asked first.
+/// The policy that selects the first upstream to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ForwardPolicy {
-    /// A random one.
+    /// A random upstream.
     #[default]
     Random,
-    /// Each in turn.
+    /// Each upstream in turn.
     RoundRobin,
-    /// The first one, as long as it answers.
+    /// The first upstream, as long as it answers.
     Sequential,
-    /// The one that answers fastest.
+    /// The upstream that answers fastest.
     Fastest,
 }
 
-/// Probing of upstreams that failed.
+/// The settings for probing an upstream after it has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealthCheck {
     /// Time between probes. Default 0.5 s.
     pub interval: Duration,
-    /// Whether probes ask for recursion. Default yes.
+    /// Whether probes set the RD (recursion desired) flag. Default yes.
     pub recursion_desired: bool,
-    /// Name that probes ask for. Default the root.
+    /// The name that probes query. Defaults to the root.
     pub qname: Name,
-    /// Whether SERVFAIL is no sign of life. Default no.
+    /// Whether a SERVFAIL response fails the probe. Default no.
     pub strict: bool,
 }
 
-/// Files of a TLS client.
+/// The certificate files of a TLS client.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct TlsFiles {
-    /// Certificate and key the client shows.
+    /// The client certificate and its key.
     pub identity: Option<(PathBuf, PathBuf)>,
-    /// Authority that vouches for the server; `None` for the system's.
+    /// The CA certificate that verifies the server, or `None` for the system's CA certificates.
     pub authority: Option<PathBuf>,
 }
 
-/// How DNS over HTTPS asks.
+/// The HTTP method used for DNS over HTTPS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum DohMethod {
     /// POST.
@@ -148,19 +148,18 @@ pub enum DohMethod {
     Get,
 }
 
-/// Who may use the upstreams.
+/// An `allow_from` property: the clients that may use the upstreams or the console.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllowFrom {
-    /// Every client: an open resolver, unless something else keeps
-    /// strangers out.
+    /// Every client. For `forward`, this is an open resolver unless something else restricts
+    /// access.
     Any,
     /// Clients within these networks.
     Networks(Vec<IpNet>),
-    /// Clients within these networks, and those of the server's default.
+    /// Clients within these networks, in addition to the default local clients.
     Local(Vec<IpNet>),
 }
 
-/// Reads the occurrences of `forward`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -171,7 +170,6 @@ pub(crate) fn setup(
         .collect()
 }
 
-/// Reads one `forward`.
 fn setup_one(
     scope: &mut DirectiveScope<'_>,
     directive: &RawDirective,
@@ -190,10 +188,8 @@ fn setup_one(
     from.map(|_| Located::new(forward, &directive.name.position))
 }
 
-// === impl TlsFiles ===
-
 impl TlsFiles {
-    /// Has relative paths begin at a directory.
+    /// Resolves relative paths against `root`.
     fn resolve_against(&mut self, root: &Path) {
         let identity = self.identity.iter_mut().flat_map(|(cert, key)| [cert, key]);
         for path in identity.chain(&mut self.authority) {
@@ -201,8 +197,6 @@ impl TlsFiles {
         }
     }
 }
-
-// === impl Forward ===
 
 impl ForwardStanza {
     /// A stanza without upstreams and with every default.
@@ -242,14 +236,14 @@ impl ForwardStanza {
         }
     }
 
-    /// Whether a name is forwarded by this stanza.
+    /// Returns whether this stanza forwards `name`.
     pub fn covers(&self, name: &Name) -> bool {
         let excepted = |zone: &Name| name.is_within(zone) && *name != self.from;
         name.is_within(&self.from) && !self.except.iter().any(excepted)
     }
 }
 
-/// Reads `FROM`.
+/// Parses `FROM`.
 fn read_from(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -271,7 +265,7 @@ fn read_from(
     Ok(first)
 }
 
-/// Reads `TO…`.
+/// Parses `TO…`.
 fn read_upstreams(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -301,7 +295,7 @@ fn read_upstreams(
     Ok(())
 }
 
-/// Checks what only the whole stanza tells.
+/// Checks the constraints that span several properties of a stanza.
 fn check(scope: &mut DirectiveScope<'_>, directive: &RawDirective, forward: &ForwardStanza) {
     if let Some(age) = forward.max_age
         && age < forward.expire
@@ -332,5 +326,5 @@ fn check(scope: &mut DirectiveScope<'_>, directive: &RawDirective, forward: &For
     }
 }
 
-/// So many upstreams may a stanza have.
+/// The maximum number of upstreams in a stanza.
 const MAX_UPSTREAMS: usize = 15;

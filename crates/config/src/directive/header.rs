@@ -1,4 +1,4 @@
-//! `header`: bits in the header of queries and responses.
+//! The `header` directive: sets and clears header flags in queries and responses.
 
 use portolan_proto::Flags;
 
@@ -10,36 +10,33 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("header").properties(&[
     PropertyForm::choice("query set|clear aa|ra|rd..."),
     PropertyForm::choice("response set|clear aa|ra|rd..."),
 ]);
 
-/// Bits that are changed.
+/// The settings of the `header` directive: the flags to change in queries and in responses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeaderChanges {
-    /// Those of queries.
+    /// The changes to queries.
     pub query: HeaderBits,
-    /// Those of responses.
+    /// The changes to responses.
     pub response: HeaderBits,
 }
 
-/// Bits that are set, and others that are cleared.
+/// The DNS header flags to set and to clear, as bit masks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeaderBits {
-    /// Those that are set.
+    /// The flags to set.
     pub set: u16,
-    /// Those that are cleared.
+    /// The flags to clear.
     pub clear: u16,
 }
 
-/// What it does for queries.
 pub(crate) fn note(_: &HeaderChanges) -> String {
     "changes flags of queries and responses".to_owned()
 }
 
-/// Reads the occurrences of `header`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -60,7 +57,7 @@ pub(crate) fn setup(
     Some(Located::new(header, &first.name.position))
 }
 
-/// Reads `set|clear FLAG...`. Of two lines about a bit the later one counts.
+/// Parses `set|clear FLAG...`. If two lines name the same flag, the later one wins.
 fn read_bits(words: &mut ArgumentCursor<'_>, bits: &mut HeaderBits) -> Result<(), ConfigError> {
     let action = words.expect()?;
     for token in words.expect_rest()? {

@@ -1,4 +1,4 @@
-//! `health`: an HTTP endpoint that says the process is alive.
+//! The `health` directive: an HTTP endpoint that reports that the process is alive.
 
 use std::time::Duration;
 
@@ -13,22 +13,19 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("health [ADDRESS]")
     .arguments(&[ArgumentForm::word("address")])
     .properties(&[PropertyForm::word("lameduck DURATION")]);
 
-/// The health endpoint.
+/// The settings of the HTTP health endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealthSettings {
-    /// Where it listens. Default `:8080`.
+    /// The address to listen on. Default `:8080`.
     pub address: ListenAddress,
-    /// How long the server goes on answering after it was told to stop.
-    /// Default zero.
+    /// The time for which the server keeps answering after the shutdown signal. Default zero.
     pub lameduck: Duration,
 }
 
-/// Reads the occurrences of `health`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -102,5 +99,5 @@ pub(crate) fn read_address(
     Ok(Some(address))
 }
 
-/// The ports that are not written as numbers.
+/// The service names, and the empty string, that are accepted in place of a port number.
 const SERVICES: [(&str, u16); 4] = [("", 0), ("http", 80), ("https", 443), ("http-alt", 8080)];

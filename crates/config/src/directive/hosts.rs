@@ -1,4 +1,4 @@
-//! `hosts`: names from files in the form of `/etc/hosts`.
+//! The `hosts` directive: names from files in the format of `/etc/hosts`.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -26,7 +26,6 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("hosts [FILE... [ZONES...]]")
     .arguments(&[
         ArgumentForm::words("files").or(ArgumentFallback::Default(DEFAULT_FILE)),
@@ -44,44 +43,41 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("hosts [FILE... [ZONES
         PropertyForm::flag("fallthrough_unsupported"),
     ]);
 
-/// Names from hosts files.
+/// The settings of the `hosts` directive, which serves names from hosts files.
 ///
-/// `hosts [FILE… [ZONES…]]`: the first argument is a file. What follows and
-/// holds a `/` is a further file, unless it is a range of addresses such as
-/// `10.0.0.0/8` or a reverse zone such as `0/25.2.0.192.in-addr.arpa`
-/// (RFC 2317); the rest are zones. A file may be a directory, whose files
-/// are all read, or a pattern such as `/etc/hosts.d/*.hosts`. The variable
-/// `HOSTS_DIRECTORY` adds a directory.
+/// In `hosts [FILE… [ZONES…]]`, the first argument is a file. A later argument that contains a `/`
+/// is a further file, unless it is an address range such as `10.0.0.0/8` or a reverse zone such as
+/// `0/25.2.0.192.in-addr.arpa` (RFC 2317); the rest are zones. A file may be a directory, whose
+/// files are all read, or a pattern such as `/etc/hosts.d/*.hosts`. The variable `HOSTS_DIRECTORY`
+/// adds a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hosts {
     /// Files, directories and patterns. Default `/etc/hosts`.
     pub files: Vec<PathBuf>,
-    /// Names outside these zones are not taken. Default the block's zones.
+    /// Names outside these zones are ignored. Defaults to the block's zones.
     pub zones: Vec<Name>,
     /// Lines written in the block itself.
     pub inline: Vec<Located<String>>,
     /// TTL in seconds, 1..=65535. Default 3600.
     pub ttl: u32,
-    /// Whether addresses answer with their names (PTR). Default yes.
+    /// Whether PTR records are served for the addresses. Default yes.
     pub reverse: bool,
-    /// How often the files are looked at; `None` for never. Default 5 s.
+    /// The interval at which the files are checked for changes, or `None` for never. Default 5 s.
     pub reload: Option<Duration>,
-    /// Which unknown names the next stage is asked for.
+    /// The unknown names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
     /// Whether types other than A, AAAA and PTR of a known name go to the
     /// next stage.
     pub fallthrough_unsupported: bool,
-    /// The answer to an unknown name. Default SERVFAIL, as CoreDNS has it.
+    /// The response to an unknown name. Default SERVFAIL, as in CoreDNS.
     pub unknown_action: UnknownAction,
     /// TTL of a negative answer in seconds. Default 30.
     pub negative_ttl: u32,
-    /// Whether clients get the addresses of their own network alone, where a name has
-    /// several, and which networks there are; none for those that the server finds out.
-    /// Default no.
+    /// If set, a client gets only the addresses in its own network when a name has several. The
+    /// list defines the networks; an empty list uses the host's. Default `None`.
     pub localise_queries: Option<Vec<IpNet>>,
 }
 
-/// Reads the occurrences of `hosts`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -122,7 +118,7 @@ pub(crate) fn setup(
     Some(Located::new(hosts, &directive.name.position))
 }
 
-/// Reads `[FILE… [ZONES…]]`.
+/// Parses `[FILE… [ZONES…]]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -173,23 +169,23 @@ fn read_arguments(
     Ok(())
 }
 
-/// Adds the directory of the environment, whose files are read beside those
-/// that are named. Joyride 1 read all of /etc/hosts.d, Joyride 2 one file.
+/// Adds the directory in `HOSTS_DIRECTORY` to `files`. This supports setups from Joyride 1, which
+/// read all of /etc/hosts.d; Joyride 2 reads one file.
 fn add_directory(scope: &DirectiveScope<'_>, files: &mut Vec<PathBuf>) {
     if let Some(directory) = scope.variable("HOSTS_DIRECTORY").map(PathBuf::from) {
-        // Its files are read once, also the one that is named.
+        // Drop explicitly named files in that directory, so that each is read only once.
         files.retain(|file| file.parent() != Some(&directory) && *file != directory);
         files.push(directory);
     }
 }
 
-/// Whether an argument after the first is a file rather than a zone.
+/// Returns whether an argument after the first is a file rather than a zone.
 pub(crate) fn is_further_file(text: &str) -> bool {
     let name = text.trim_end_matches('.').to_ascii_lowercase();
     text.contains('/') && text.parse::<IpNet>().is_err() && !name.ends_with(".in-addr.arpa")
 }
 
-/// Reads one property, or a line of data.
+/// Parses one property or inline hosts entry.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -229,13 +225,13 @@ fn read_property(
     Ok(())
 }
 
-/// Whether a line that begins with this word is one of a hosts file.
+/// Returns whether `text` is an IP address, and so begins a hosts entry.
 fn is_address(text: &str) -> bool {
     let address = text.split('%').next().unwrap_or_default();
     address.parse::<IpAddr>().is_ok()
 }
 
-/// Keeps a line of data.
+/// Adds an inline hosts entry, or warns that the line is ignored.
 fn read_line(words: &mut ArgumentCursor<'_>, scope: &mut DirectiveScope<'_>, hosts: &mut Hosts) {
     let first = words.current();
     let rest = words.rest();
@@ -266,7 +262,7 @@ fn read_line(words: &mut ArgumentCursor<'_>, scope: &mut DirectiveScope<'_>, hos
         .push(Located::new(line.join(" "), &first.position));
 }
 
-/// Reads `SECONDS`.
+/// Parses `SECONDS`.
 fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     let Some(token) = words.take() else {
         return Err(words.error("ttl needs a time in second"));
@@ -281,7 +277,7 @@ fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
         .ok_or_else(|| words.error(format!("ttl provided is invalid: {ttl} (1 to 65535)")))
 }
 
-/// Reads `DURATION`; zero for never.
+/// Parses `DURATION`, returning `None` for zero, which means never.
 fn read_reload(words: &mut ArgumentCursor<'_>) -> Result<Option<Duration>, ConfigError> {
     let Some(token) = words.take() else {
         return Err(words.error("reload needs a duration (zero seconds to disable)"));

@@ -1,4 +1,4 @@
-//! `https`: bounds on DNS over HTTPS.
+//! The `https` directive: limits for DNS over HTTPS.
 
 use std::num::NonZeroU32;
 
@@ -8,18 +8,17 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("https").properties(&[PropertyForm::word("max_connections NUMBER")]);
 
-/// Bounds on a listener. Of several blocks on one address the first that has it decides.
+/// The limits of a DNS over HTTPS listener. If several blocks share an address, the first one with
+/// the directive sets them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HttpsLimits {
-    /// Most connections; `None` for the bounds of the server alone. Default 200.
+    /// The maximum number of connections, or `None` for only the server-wide limit. Default 200.
     pub max_connections: Option<NonZeroU32>,
 }
 
-/// Reads the occurrences of `https`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -36,8 +35,6 @@ pub(crate) fn setup(
     });
     Some(Located::new(https, &directive.name.position))
 }
-
-// === impl Https ===
 
 impl Default for HttpsLimits {
     fn default() -> Self {

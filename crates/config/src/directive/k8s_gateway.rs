@@ -1,4 +1,4 @@
-//! `k8s_gateway`: names from the objects of a Kubernetes cluster.
+//! The `k8s_gateway` directive: names from the objects of a Kubernetes cluster.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +17,6 @@ use crate::suggestion::suggestion;
 use crate::token::{RawDirective, Token};
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("zones")])
@@ -47,38 +46,39 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...
         PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
-/// Names from Kubernetes. An empty list of classes, namespaces or selectors takes all.
+/// The settings of a `k8s_gateway` directive, which serves names from Kubernetes. An empty list of
+/// classes, namespaces or selectors matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct K8sGateway {
-    /// The zones. Default the block's.
+    /// The zones to serve. Defaults to the block's zones.
     pub zones: Vec<Name>,
-    /// The kinds, by precedence; none if the property is not written.
+    /// The resource kinds in order of precedence, or `None` if the property is absent.
     pub resources: Option<Vec<&'static str>>,
     /// TTL in seconds. Default 60.
     pub ttl: u32,
-    /// For how many seconds a denial is believed. Default 30.
+    /// The TTL of negative answers, in seconds. Default 30.
     pub negative_ttl: u32,
-    /// The first name server: below each zone, or absolute with a final dot.
+    /// The primary name server: relative to each zone, or absolute if it ends in a dot.
     pub apex: String,
-    /// The second one.
+    /// The second name server, in the same form as `apex`.
     pub secondary: Option<String>,
-    /// The kubeconfig; none for the cluster that the server runs in.
+    /// The path of the kubeconfig, or `None` for the cluster that the server runs in.
     pub kubeconfig: Option<PathBuf>,
-    /// Its context; none for the current one.
+    /// The kubeconfig context, or `None` for the current one.
     pub context: Option<String>,
-    /// The namespaces that are listed.
+    /// The namespaces to watch.
     pub namespaces: Vec<String>,
-    /// The classes of Ingresses that count.
+    /// The Ingress classes to include.
     pub ingress_classes: Vec<String>,
-    /// The classes of Gateways that count.
+    /// The Gateway classes to include.
     pub gateway_classes: Vec<String>,
-    /// The Gateways that count, with or without their namespace.
+    /// The Gateways to include, as `NAME` or `NAMESPACE/NAME`.
     pub gateways: Vec<String>,
     /// The namespaces in which Gateways are listed. Default `namespaces`.
     pub gateway_namespaces: Vec<String>,
     /// The labels of a Gateway have to match all of these.
     pub gateway_labels: Vec<LabelSelector>,
-    /// The types of Services that count.
+    /// The Service types to include.
     pub service_types: Vec<&'static str>,
     /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
     pub annotation_prefixes: Vec<String>,
@@ -86,25 +86,25 @@ pub struct K8sGateway {
     pub service_selectors: Vec<LabelSelector>,
     /// The labels of every object have to match all of these.
     pub labels: Vec<LabelSelector>,
-    /// The same for annotations.
+    /// The annotations of every object have to match all of these.
     pub annotations: Vec<LabelSelector>,
-    /// Whether Nodes have their external addresses, and not the internal ones.
+    /// Whether Nodes resolve to their external addresses instead of their internal ones.
     pub external_nodes: bool,
-    /// Where objects without an address point.
+    /// The addresses for objects that have none of their own.
     pub targets: Vec<AddressTarget>,
-    /// The name that they are aliases of instead.
+    /// The CNAME target for objects without an address, as an alternative to `targets`.
     pub alias: Option<Name>,
-    /// How long an object keeps addresses that it has lost. Default 10 minutes.
+    /// The time for which an object's lost addresses are still served. Default 10 minutes.
     pub address_hold: Duration,
-    /// How long the names of a deleted object stay. Default 5 seconds.
+    /// The time for which the names of a deleted object are still served. Default 5 seconds.
     pub linger: Duration,
-    /// Whether the names are for publishers alone.
+    /// Whether the names are only published, and not used to answer queries.
     pub publish_only: bool,
-    /// Which unknown names the next stage is asked for.
+    /// The unknown names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
 }
 
-/// The kinds that give names.
+/// The resource kinds that can provide names.
 const KINDS: [&str; 10] = [
     "Ingress",
     "Service",
@@ -120,10 +120,8 @@ const KINDS: [&str; 10] = [
 
 const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "NodePort", "LoadBalancer", "ExternalName"];
 
-// === impl K8sGateway ===
-
 impl K8sGateway {
-    /// The name servers of one of the zones, the primary first.
+    /// Returns the name servers of one of the directive's zones, the primary first.
     pub fn servers_of(&self, zone: &Name) -> Vec<Name> {
         let servers = std::iter::once(&self.apex).chain(&self.secondary);
         let name = |server: &String| match server.ends_with('.') || zone.is_root() {
@@ -134,7 +132,7 @@ impl K8sGateway {
     }
 }
 
-/// Reads the occurrences of `k8s_gateway`, each of which counts.
+/// Parses the occurrences of `k8s_gateway`, each of which is a separate source.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -161,7 +159,6 @@ pub(crate) fn setup(
     all
 }
 
-/// Reads one property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -223,7 +220,6 @@ fn read_property(
     words.end()
 }
 
-/// Reads kinds.
 fn read_kinds(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -254,7 +250,6 @@ fn read_kinds(
     Ok(())
 }
 
-/// Reads the name of a name server.
 fn read_server(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     let text = &words.expect()?.text;
     match Name::from_host(text) {
@@ -265,7 +260,7 @@ fn read_server(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     }
 }
 
-/// Reads names of objects: lower-case letters, digits and these `others`.
+/// Parses object names, which may contain lowercase letters, digits and the characters in `others`.
 fn read_names(
     words: &mut ArgumentCursor<'_>,
     others: &str,
@@ -284,7 +279,7 @@ fn read_names(
     Ok(())
 }
 
-/// The selector that a word is.
+/// Parses a word as a label selector.
 fn selector(token: &Token, words: &ArgumentCursor<'_>) -> Result<LabelSelector, ConfigError> {
     token.text.parse().map_err(|error: SelectorError| {
         words.error_at(token, format!("{error}; quote a selector that has spaces"))
@@ -318,7 +313,7 @@ fn prefix(token: &Token, words: &ArgumentCursor<'_>) -> Result<String, ConfigErr
     }
 }
 
-/// Reads addresses and words for the public address, or one name.
+/// Parses the arguments of `target`: addresses and public address keywords, or a single host name.
 fn read_targets(
     words: &mut ArgumentCursor<'_>,
     gateway: &mut K8sGateway,
@@ -340,7 +335,7 @@ fn read_targets(
     Ok(())
 }
 
-/// Reads a duration of a day at most.
+/// Parses a duration of at most 24 hours.
 fn read_time(words: &mut ArgumentCursor<'_>, what: &str) -> Result<Duration, ConfigError> {
     match words.duration(what)? {
         time if time <= Duration::from_hours(24) => Ok(time),

@@ -1,4 +1,4 @@
-//! `loadbalance`: the order of several addresses in an answer.
+//! The `loadbalance` directive: orders the addresses in an answer.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +17,6 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("loadbalance [round_robin | weighted WEIGHTFILE]")
         .arguments(&[ArgumentForm::word("policy"), ArgumentForm::word("file")])
@@ -26,35 +25,33 @@ pub(crate) const FORM: DirectiveForm =
             PropertyForm::words("prefer CIDR..."),
         ]);
 
-/// How the addresses of an answer are ordered.
+/// The settings of the `loadbalance` directive, which orders the addresses in an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadBalance {
-    /// Which address comes first.
+    /// The policy that selects the first address.
     pub policy: LoadBalancePolicy,
     /// Addresses within these ranges come before the others.
     pub prefer: Vec<IpNet>,
 }
 
-/// Which address comes first.
+/// The policy that selects the first address of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LoadBalancePolicy {
-    /// Another one in each answer.
+    /// The order varies from answer to answer.
     RoundRobin,
-    /// One drawn by its weight.
+    /// The first address is chosen at random according to its weight.
     Weighted {
         /// The file with the weights.
         file: PathBuf,
-        /// How often it is looked at; `None` for never. Default 30 s.
+        /// The interval at which the file is reloaded, or `None` for never. Default 30 s.
         reload: Option<Duration>,
     },
 }
 
-/// What it does for queries.
 pub(crate) fn note(_: &LoadBalance) -> String {
     "reorders the addresses in each answer".to_owned()
 }
 
-/// Reads the occurrences of `loadbalance`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -96,7 +93,7 @@ pub(crate) fn setup(
     Some(Located::new(balance, &directive.name.position))
 }
 
-/// Reads `[round_robin | weighted FILE]`.
+/// Parses `[round_robin | weighted FILE]`.
 fn read_policy(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveScope<'_>,
@@ -125,13 +122,13 @@ fn read_policy(
     Ok(policy)
 }
 
-/// The ranges of addresses that all words left say.
+/// Parses all remaining words as address ranges.
 pub(crate) fn networks(words: &mut ArgumentCursor<'_>) -> Result<Vec<IpNet>, ConfigError> {
     let tokens = words.rest().iter();
     tokens.map(|token| network(words, token)).collect()
 }
 
-/// The range of addresses a word says. A single address is a range of one.
+/// Parses a word as an address range. A bare address is a single-host range.
 pub(crate) fn network(words: &ArgumentCursor<'_>, token: &Token) -> Result<IpNet, ConfigError> {
     let text = token.text.as_str();
     parse_range(text).ok_or_else(|| {

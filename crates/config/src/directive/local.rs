@@ -1,4 +1,4 @@
-//! `local`: names of this very host.
+//! The `local` directive: answers queries for `localhost` and related names.
 
 use crate::form::DirectiveForm;
 use crate::form::PropertyForm;
@@ -6,23 +6,20 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("local").properties(&[PropertyForm::switch("localhost_prefix on|off")]);
 
-/// Names of this very host.
+/// The settings of the `local` directive, which answers queries for `localhost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LocalhostSettings {
-    /// Whether `localhost` with any domain behind it is this host as well. Default yes.
+    /// Whether names of the form `localhost.DOMAIN` also resolve to this host. Default yes.
     pub localhost_prefix: bool,
 }
 
-/// What it does for queries.
 pub(crate) fn note(_: &LocalhostSettings) -> String {
     "answers for localhost".to_owned()
 }
 
-/// Reads the occurrences of `local`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

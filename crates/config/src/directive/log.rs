@@ -1,4 +1,4 @@
-//! `log`: queries are logged.
+//! The `log` directive: logs queries.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,6 @@ use crate::words::ArgumentCursor;
 use crate::zone::list;
 use crate::zone::parse_zones;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("log [NAMES...] [FORMAT]")
     .shaped(TomlShape::Tables)
     .arguments(&[
@@ -27,19 +26,19 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("log [NAMES...] [FORMA
     ])
     .properties(&[PropertyForm::words("class CLASSES...")]);
 
-/// A rule for logging queries. The first rule of a block that has the name
-/// decides, also when its classes then suppress the line.
+/// A rule for logging queries. The first rule of a block that matches the name applies, even if its
+/// classes then suppress the line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogRule {
-    /// Names it is for, with everything below them.
+    /// The names that the rule applies to, including their subdomains.
     pub names: Vec<Name>,
-    /// The line, with placeholders. Default `{common}`.
+    /// The format of the log line, with placeholders. Default `{common}`.
     pub format: String,
-    /// The responses it is for; empty for all.
+    /// The response classes to log. Empty means all.
     pub classes: BTreeSet<ResponseClass>,
 }
 
-/// What kind of response a query got.
+/// A class of responses that a `log` rule can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResponseClass {
     /// Every response.
@@ -48,14 +47,11 @@ pub enum ResponseClass {
     Success,
     /// The name or the type does not exist.
     Denial,
-    /// Anything else, no response included.
+    /// Any other outcome, including no response.
     Error,
 }
 
-// === impl ResponseClass ===
-
 impl ResponseClass {
-    /// Reads the name of a class.
     fn parse(text: &str) -> Option<Self> {
         Some(match text {
             "all" => Self::All,
@@ -67,12 +63,10 @@ impl ResponseClass {
     }
 }
 
-/// What it does for queries.
 pub(crate) fn note(rule: &LogRule) -> String {
     format!("logs queries within {}", list(&rule.names))
 }
 
-/// Reads the occurrences of `log`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -98,7 +92,7 @@ pub(crate) fn setup(
     rules
 }
 
-/// The rule that logs every query in a block that has none of its own.
+/// Returns the rule that logs every query in the default format.
 pub(crate) fn everything() -> LogRule {
     LogRule {
         names: vec![Name::root()],
@@ -107,7 +101,7 @@ pub(crate) fn everything() -> LogRule {
     }
 }
 
-/// Reads `[NAMES…] [FORMAT]`.
+/// Parses `[NAMES…] [FORMAT]`.
 fn read_arguments(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -129,7 +123,7 @@ fn read_arguments(
     (names, read_format(format, scope))
 }
 
-/// Says which names are none of a query that comes here.
+/// Warns about names that no query to this block can match.
 fn warn_about_names(names: &[Token], scope: &mut DirectiveScope<'_>) {
     for token in names {
         let text = token.text.as_str();
@@ -153,7 +147,8 @@ fn warn_about_names(names: &[Token], scope: &mut DirectiveScope<'_>) {
     }
 }
 
-/// The format that words say. Several are one format without its quotes.
+/// Joins words into a log format, so that quotes are optional, and warns about unknown
+/// placeholders.
 fn read_format(words: &[Token], scope: &mut DirectiveScope<'_>) -> String {
     let Some(first) = words.first() else {
         return DEFAULT_FORMAT.to_owned();
@@ -171,7 +166,7 @@ fn read_format(words: &[Token], scope: &mut DirectiveScope<'_>) -> String {
     format
 }
 
-/// What stands between braces.
+/// Iterates over the placeholder names in a format.
 fn placeholders(format: &str) -> impl Iterator<Item = &str> {
     format
         .split('{')
@@ -179,7 +174,7 @@ fn placeholders(format: &str) -> impl Iterator<Item = &str> {
         .filter_map(|part| part.split_once('}').map(|(inner, _)| inner))
 }
 
-/// Reads `CLASS…`.
+/// Parses `CLASS…`.
 fn read_classes(
     words: &mut ArgumentCursor<'_>,
     classes: &mut BTreeSet<ResponseClass>,
@@ -199,13 +194,13 @@ fn read_classes(
     Ok(())
 }
 
-/// Where CoreDNS wrote its log until 2017, and where this server writes it.
+/// Output stream names that users may mistake for an argument of `log`, as CoreDNS accepted them
+/// until 2017.
 const STREAMS: [&str; 4] = ["stdout", "stderr", "/dev/stdout", "/dev/stderr"];
 
-/// The line where none is given.
 const DEFAULT_FORMAT: &str = "{common}";
 
-/// The placeholders there are, besides `{/label}`.
+/// All supported placeholders except `{/label}`.
 const PLACEHOLDERS: &[&str] = &[
     "common", "combined", "type", "class", "name", "proto", "size", "remote", "port", "local",
     "rcode", "rsize", "duration", ">id", ">opcode", ">do", ">bufsize", ">rflags",

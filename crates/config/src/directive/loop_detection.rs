@@ -1,6 +1,6 @@
-//! `loop`: detection of forwarding loops.
+//! The `loop` directive: detects forwarding loops.
 //!
-//! They are detected with and without this directive.
+//! It is accepted for compatibility; loops are always detected.
 
 use crate::directive::debug;
 use crate::form::DirectiveForm;
@@ -8,10 +8,8 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("loop");
 
-/// Reads the occurrences of `loop`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

@@ -1,6 +1,6 @@
-//! `metadata`: what is known of a query beside its message.
+//! The `metadata` directive: makes metadata about a query available to other directives.
 //!
-//! It is known with and without this directive.
+//! It is accepted for compatibility; the metadata is always available.
 
 use crate::form::ArgumentForm;
 use crate::form::DirectiveForm;
@@ -8,11 +8,9 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("metadata [ZONES...]").arguments(&[ArgumentForm::words("zones")]);
 
-/// Reads the occurrences of `metadata`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

@@ -1,4 +1,4 @@
-//! `multisocket`: the UDP sockets of an address, and how they are read.
+//! The `multisocket` directive: the number and options of an address's UDP sockets.
 
 use crate::diagnostic::ConfigError;
 use crate::form::ArgumentForm;
@@ -9,7 +9,6 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("multisocket [SOCKETS]")
     .arguments(&[ArgumentForm::word("sockets")])
     .properties(&[
@@ -18,24 +17,22 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("multisocket [SOCKETS]
         PropertyForm::switch("segmentation on|off"),
     ]);
 
-/// The UDP sockets of the addresses of a block. Of several blocks on one
-/// address the first that has it decides.
+/// The UDP socket settings for the addresses of a block. If several blocks share an address, the
+/// first one with the directive sets them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Multisocket {
-    /// How many there are, and threads that read them: 1 to 1,024. Default:
-    /// one for each core that the process may use.
+    /// The number of sockets, each with its own reader thread: 1 to 1,024. Defaults to one per
+    /// available core.
     pub sockets: Option<u16>,
-    /// Receive buffer of each to ask the kernel for, in octets. Default 4 MiB.
+    /// The receive buffer size to request for each socket, in octets. Default 4 MiB.
     pub receive_buffer: Option<u32>,
-    /// Send buffer of each to ask the kernel for, in octets. Default: what
-    /// the kernel gives.
+    /// The send buffer size to request for each socket, in octets. Defaults to the kernel's.
     pub send_buffer: Option<u32>,
-    /// Whether the kernel may hand over several datagrams as one and cut up
-    /// several responses (UDP GRO and GSO). Default on.
+    /// Whether the kernel may coalesce received datagrams and segment sent ones (UDP GRO and GSO).
+    /// Default on.
     pub segmentation: bool,
 }
 
-/// Reads the occurrences of `multisocket`.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -60,7 +57,7 @@ pub(crate) fn setup(
     Some(Located::new(multisocket, &directive.name.position))
 }
 
-/// Reads `[SOCKETS]`.
+/// Parses `[SOCKETS]`.
 fn sockets(words: &mut ArgumentCursor<'_>) -> Result<Option<u16>, ConfigError> {
     let Some(token) = words.take() else {
         return Ok(None);
@@ -77,7 +74,7 @@ fn sockets(words: &mut ArgumentCursor<'_>) -> Result<Option<u16>, ConfigError> {
     Ok(Some(sockets))
 }
 
-/// Reads the size of a buffer.
+/// Parses a buffer size in octets.
 fn octets(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     let property = words.current().text.clone();
     let token = words.expect()?;
@@ -92,7 +89,7 @@ fn octets(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
         })
 }
 
-/// Reads `on` or `off`.
+/// Parses `on` or `off`.
 fn switch(words: &mut ArgumentCursor<'_>) -> Result<bool, ConfigError> {
     let token = words.expect()?;
     match token.text.as_str() {
@@ -102,11 +99,11 @@ fn switch(words: &mut ArgumentCursor<'_>) -> Result<bool, ConfigError> {
     }
 }
 
-/// Most sockets of one address, as in CoreDNS.
+/// The maximum number of sockets per address, as in CoreDNS.
 const MAX_SOCKETS: u16 = 1024;
 
-/// A buffer that holds a few datagrams.
+/// The minimum buffer size in octets, which holds a few datagrams.
 const MIN_BUFFER: u32 = 4096;
 
-/// More than any kernel is told to give.
+/// The maximum buffer size in octets, which exceeds any realistic kernel limit.
 const MAX_BUFFER: u32 = 1 << 30;

@@ -1,4 +1,4 @@
-//! `nsid`: clients may ask for the name of the server.
+//! `nsid`: returns a server identifier to clients that request one (RFC 5001).
 
 use crate::form::ArgumentForm;
 use crate::form::DirectiveForm;
@@ -6,17 +6,16 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("nsid [NAME]").arguments(&[ArgumentForm::words("name")]);
 
-/// What it does for queries.
+/// Describes the directive's effect on queries in one line.
 pub(crate) fn note(name: &Option<String>) -> String {
     let name = name.as_deref().unwrap_or("the host name");
     format!("returns {name} as the server identifier (NSID) on request")
 }
 
-/// Reads the occurrences of `nsid`. `None` is the name of the host.
+/// Parses the `nsid` directive of a server block. An inner `None` means that the host name is used.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -36,5 +35,6 @@ pub(crate) fn setup(
     Some(Located::new(name, &directive.name.position))
 }
 
-/// Longest name: a response of 512 octets has to have room for an answer.
+/// The maximum identifier length in bytes, chosen to leave room for an answer in a 512-byte
+/// response.
 const MAX_NSID_LEN: usize = 128;

@@ -1,4 +1,4 @@
-//! `pool`: names that have those of their addresses that answer.
+//! `pool`: health-checked names that resolve only to the addresses that are up.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,7 +19,6 @@ use crate::scope::DirectiveScope;
 use crate::token::{RawDirective, Token};
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("pool NAME...")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("names")])
@@ -49,29 +48,27 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("pool NAME...")
         PropertyForm::word("agree PERCENT|local"),
     ]);
 
-/// The parts of a line of targets.
+/// The syntax of a `target` or `backup` line.
 const TARGET_PARTS: &[ArgumentForm] = &[
     ArgumentForm::words("addresses"),
     ArgumentForm::named("weight"),
     ArgumentForm::flag("off"),
 ];
 
-/// Most checks of a pool.
 const MAX_CHECKS: usize = 8;
 
-/// A pool that is being read.
+/// A pool whose properties are still being parsed.
 struct PoolDraft {
-    /// What has been read.
     pool: PoolDefinition,
-    /// The targets that are taken out. Another line may list them as well.
+    /// Targets marked `off`. They are kept apart because another line may list them as well.
     off: Vec<PoolTarget>,
-    /// How many `backup` lines there were.
+    /// The number of `backup` lines so far, which is the tier of the last one.
     backups: u8,
-    /// The timeout, if it is written.
+    /// The check timeout, if configured explicitly.
     timeout: Option<Duration>,
 }
 
-/// Reads the occurrences of `pool`.
+/// Parses the `pool` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -118,7 +115,7 @@ pub(crate) fn setup(
             draft.read_property(words).inspect_err(|_| is_valid = false)
         });
         if is_valid && draft.pool.checks.is_empty() {
-            // The interval also says how often host names are looked up.
+            // The interval also controls how often host names are resolved.
             needs_check.retain(|(_, property)| property != "interval" || !draft.pool.has_hosts());
             for (position, property) in needs_check {
                 let message = format!(
@@ -131,17 +128,14 @@ pub(crate) fn setup(
         match draft.finish() {
             Ok(pool) => pools.push(Located::new(Arc::new(pool), &directive.name.position)),
             Err(message) if is_valid => scope.error_at(&directive.name, message),
-            // It may follow from a mistake that has been told.
+            // Probably a consequence of an error that is already reported.
             Err(_) => {}
         }
     }
     pools
 }
 
-// === impl Draft ===
-
 impl PoolDraft {
-    /// Reads one property.
     fn read_property(&mut self, words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
         let pool = &mut self.pool;
         match words.current().text.as_str() {
@@ -247,7 +241,7 @@ impl PoolDraft {
         words.end()
     }
 
-    /// Reads what follows `check`.
+    /// Parses the arguments of a `check` property and adds the check to the pool.
     fn read_check(&mut self, words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
         if self.pool.checks.len() >= MAX_CHECKS {
             return Err(words.error(format!(
@@ -273,7 +267,7 @@ impl PoolDraft {
         Ok(())
     }
 
-    /// The pool, if its properties go together.
+    /// Returns the finished pool, or an error message if its properties are inconsistent.
     fn finish(self) -> Result<PoolDefinition, &'static str> {
         let mut pool = self.pool;
         for off in self.off {
@@ -293,7 +287,7 @@ impl PoolDraft {
     }
 }
 
-/// Reads a number from 1 to `most`.
+/// Parses a number from 1 to `max`.
 pub(super) fn read_number(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
     let (what, text) = (&words.current().text, &words.expect()?.text);
     let number = text
@@ -307,17 +301,17 @@ pub(super) fn read_number(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8,
     })
 }
 
-/// Adds a target as the last of its tier.
+/// Inserts a target after the other targets of its tier.
 fn insert(targets: &mut Vec<PoolTarget>, target: PoolTarget) {
     targets.insert(targets.partition_point(|it| it.tier <= target.tier), target);
 }
 
-/// Reads the next word if it is this one.
+/// Consumes the next token if it equals `word`, and returns whether it did.
 fn consume_keyword(words: &mut ArgumentCursor<'_>, word: &str) -> bool {
     words.peek().is_some_and(|token| token.text == word) && words.take().is_some()
 }
 
-/// The name that a text is; `@.ZONE` is the zone itself.
+/// Parses a pool name, which must lie within one of `zones`. `@.ZONE` means the zone apex.
 fn parse_pool_name(text: &str, zones: &[Name]) -> Result<Name, String> {
     if text.parse::<IpAddr>().is_ok() {
         return Err(format!(
@@ -335,7 +329,7 @@ fn parse_pool_name(text: &str, zones: &[Name]) -> Result<Name, String> {
     Ok(name)
 }
 
-/// Parses a word of `target` or `backup`.
+/// Parses an address or host name on a `target` or `backup` line.
 fn parse_address_source(
     words: &ArgumentCursor<'_>,
     token: &Token,

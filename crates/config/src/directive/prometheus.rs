@@ -10,27 +10,25 @@ use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("prometheus [ADDRESS]")
     .arguments(&[ArgumentForm::word("address")])
     .properties(&[PropertyForm::flag("runtime_metrics")]);
 
-/// The metrics endpoint.
+/// The settings of the `prometheus` directive, which serves metrics over HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prometheus {
-    /// Where it listens. Default `localhost:9153`: in a container write
-    /// `:9153`.
+    /// The listen address. Defaults to `localhost:9153`; in a container, use `:9153`.
     pub address: ListenAddress,
-    /// `runtime_metrics`: Go's own metrics. There are none to add.
+    /// Whether `runtime_metrics` is set. It enables Go runtime metrics in CoreDNS and has no effect
+    /// here.
     pub runtime_metrics: bool,
 }
 
-/// What it does for queries.
 pub(crate) fn note(prometheus: &Prometheus) -> String {
     format!("counts queries for {}", prometheus.address)
 }
 
-/// Reads the occurrences of `prometheus`.
+/// Parses the `prometheus` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

@@ -1,4 +1,4 @@
-//! `proxyproto`: proxies in front tell who their clients are.
+//! `proxyproto`: takes client addresses from the PROXY protocol headers of trusted proxies.
 
 use ipnet::IpNet;
 
@@ -11,37 +11,36 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("proxyproto").properties(&[
     PropertyForm::words("allow RANGE..."),
     PropertyForm::word("default use|ignore|reject|skip"),
 ]);
 
-/// Who may tell the addresses of clients. Of several blocks on one address the first that has
-/// it decides.
+/// The settings of the `proxyproto` directive. If several server blocks share an address, the first
+/// one with this directive applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProxyProto {
-    /// The proxies; empty for all of private networks.
+    /// The networks of the trusted proxies. If empty, all private networks are trusted.
     pub allow: Vec<IpNet>,
-    /// What is done with a header of anybody else.
+    /// The policy for headers from senders outside `allow`.
     pub default: ProxyPolicy,
 }
 
-/// What is done with a PROXY header.
+/// The way to handle a PROXY protocol header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ProxyPolicy {
-    /// It is believed.
+    /// Trust the client address in the header.
     Use,
-    /// It is taken off.
+    /// Strip the header and use the sender's address.
     #[default]
     Ignore,
-    /// Its sender is not served.
+    /// Refuse to serve a sender that sends a header.
     Reject,
-    /// It is not looked for.
+    /// Do not look for a header.
     Skip,
 }
 
-/// Reads the occurrences of `proxyproto`.
+/// Parses and merges the `proxyproto` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -75,7 +74,6 @@ pub(crate) fn setup(
     Some(Located::new(proxies, &directive.name.position))
 }
 
-/// Reads what is done with the headers of others.
 fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ProxyPolicy, ConfigError> {
     match words.expect()?.text.to_ascii_lowercase().as_str() {
         "use" => Ok(ProxyPolicy::Use),
@@ -88,14 +86,11 @@ fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ProxyPolicy, ConfigErro
     }
 }
 
-/// What is said where everybody is believed.
 const DEFAULT_USE_WARNING: &str = "with 'default use', any client can claim any source address and gain its access rights: \
      remove it unless only proxies can reach this port";
 
-/// What is said where no proxy is named.
 const NO_ALLOW_WARNING: &str = "any host on a private network can claim to be a proxy and forge the client address: write \
      'allow RANGE' with the addresses of the proxies";
 
-/// What is said of a property of CoreDNS's.
 const SESSION_TRACKING_ERROR: &str = "udp_session_tracking is not supported: remove it, and have the proxy send a header in each \
      datagram";

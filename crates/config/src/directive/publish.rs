@@ -1,4 +1,4 @@
-//! `publish`: names for other DNS servers.
+//! `publish`: writes local names to zones on external DNS servers and providers.
 
 mod environment;
 mod provider;
@@ -39,7 +39,6 @@ pub use secret::AdoptKey;
 pub use secret::PublishKey;
 pub use secret::PublishToken;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")
         .shaped(TomlShape::Tables)
@@ -90,27 +89,21 @@ pub(crate) const FORM: DirectiveForm =
             PropertyForm::word("sharing_id ID"),
         ]);
 
-/// A property of [`Publish`] that needs others to be understood.
+/// Properties of [`Publish`] that can only be evaluated after all properties are parsed.
 #[derive(Default)]
 struct DeferredProperties {
-    /// `key`
     key: Option<(Token, secret::KeyIdentity)>,
-    /// `key_file`
     key_file: Option<Token>,
-    /// `token_file`
     token_file: Option<Token>,
-    /// Whether `owner` was there, if it was a good one or not.
+    /// Whether an `owner` property was present, even an invalid one.
     has_owner: bool,
-    /// The same of `zone`.
+    /// Whether a `zone` property was present, even an invalid one.
     has_zone: bool,
-    /// `exclude_types`
     excluded_types: Vec<Rtype>,
 }
 
-// === impl Publish ===
-
 impl Publish {
-    /// A publisher with the defaults, and nothing that has none.
+    /// Creates a publisher with default settings. Settings without a default are left empty.
     fn new() -> Self {
         Self {
             name: PublishProvider::Rfc2136.name().to_owned(),
@@ -158,7 +151,7 @@ impl Publish {
     }
 }
 
-/// Reads the occurrences of `publish`.
+/// Parses the `publish` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -232,7 +225,6 @@ pub(crate) fn setup(
     publishers
 }
 
-/// Reads one property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveScope<'_>,
@@ -327,7 +319,7 @@ fn read_property(
     words.end()
 }
 
-/// Reads one word.
+/// Parses the next token with `parse`.
 fn read<T>(
     words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,
@@ -336,7 +328,7 @@ fn read<T>(
     parse(&token.text).map_err(|error| words.error(error))
 }
 
-/// Reads all words, of which there must be one.
+/// Parses all remaining tokens with `parse`. Fails if there are none.
 fn read_all<T>(
     words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,
@@ -352,13 +344,12 @@ fn any_type(text: &str) -> Result<Rtype, String> {
     parsed.map_err(|_| format!("invalid record type: {text} (such as AAAA or CNAME)"))
 }
 
-/// Reads a regular expression.
 fn read_pattern(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     let token = words.expect()?;
     Ok(pattern::compile(words, token)?.to_string())
 }
 
-/// Reads a time that has bounds.
+/// Parses a duration and checks that it is within `bounds`.
 fn read_within(
     words: &mut ArgumentCursor<'_>,
     what: &str,

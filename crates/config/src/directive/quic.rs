@@ -1,4 +1,4 @@
-//! `quic`: bounds on DNS over QUIC.
+//! `quic`: limits for DNS over QUIC.
 
 use std::num::NonZeroU32;
 
@@ -8,20 +8,21 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("quic").properties(&[
     PropertyForm::word("max_streams NUMBER"),
     PropertyForm::word("worker_pool_size NUMBER"),
 ]);
 
-/// Bounds on a listener. Of several blocks on one address the first that has it decides.
+/// The limits of a DNS-over-QUIC listener. If several server blocks share an address, the first one
+/// with `quic` applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Quic {
-    /// Most queries of a connection at a time, up to 4,096; `None` for the server's default.
+    /// The maximum number of concurrent queries per connection, at most 4,096. `None` uses the
+    /// server's default.
     pub max_streams: Option<NonZeroU32>,
 }
 
-/// Reads the occurrences of `quic`.
+/// Parses the `quic` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -45,5 +46,6 @@ pub(crate) fn setup(
     Some(Located::new(quic, &directive.name.position))
 }
 
-/// Most streams that can be asked for: each connection takes memory for all of them.
+/// The upper limit for `max_streams`, because every connection allocates memory for all of its
+/// streams.
 const MAX_STREAMS: u32 = 4096;

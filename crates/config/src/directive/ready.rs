@@ -1,4 +1,4 @@
-//! `ready`: an HTTP endpoint that says every stage is ready to answer.
+//! `ready`: an HTTP endpoint that reports whether every stage is ready to answer queries.
 
 use crate::address::ListenAddress;
 use crate::directive::health::read_endpoint;
@@ -9,21 +9,20 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("ready [ADDRESS]")
     .arguments(&[ArgumentForm::word("address")])
     .properties(&[PropertyForm::word("monitor until-ready|continuously")]);
 
-/// The readiness endpoint.
+/// The settings of the `ready` directive, which serves the readiness endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ready {
-    /// Where it listens. Default `:8181`.
+    /// The listen address. Defaults to `:8181`.
     pub address: ListenAddress,
-    /// Whether a stage that was ready once is asked again.
+    /// Whether a stage is checked again after it has been ready once.
     pub monitor: ReadyMonitor,
 }
 
-/// How long readiness is watched.
+/// The period during which the `ready` endpoint checks the stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ReadyMonitor {
     /// Until every stage has been ready once. The default.
@@ -33,7 +32,7 @@ pub enum ReadyMonitor {
     Continuously,
 }
 
-/// Reads the occurrences of `ready`.
+/// Parses the `ready` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

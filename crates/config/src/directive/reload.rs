@@ -1,4 +1,4 @@
-//! `reload`: the configuration is read again when it changed.
+//! `reload`: reloads the configuration when it changes.
 
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("reload [INTERVAL] [JITTER]")
     .shaped(TomlShape::Process)
     .arguments(&[
@@ -20,18 +19,18 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("reload [INTERVAL] [JI
         ArgumentForm::word("jitter"),
     ]);
 
-/// How often the configuration is looked at. One in any block is enough for
-/// the process.
+/// The schedule for checking the configuration for changes. A `reload` in any server block applies
+/// to the whole process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reload {
-    /// Time between two looks, at least 2 s. Default 30 s.
+    /// The time between checks, at least 2 s. Defaults to 30 s.
     pub interval: Duration,
-    /// The interval varies by so much, half of it either way: zero, or at
-    /// least 1 s; at most half the interval. Default 15 s.
+    /// The random variation of the interval, half in each direction. Either zero or at least 1 s,
+    /// and at most half the interval. Defaults to 15 s.
     pub jitter: Duration,
 }
 
-/// Reads the occurrences of `reload`.
+/// Parses the last `reload` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -68,8 +67,8 @@ fn read(words: &mut ArgumentCursor<'_>) -> Result<Reload, ConfigError> {
     })
 }
 
-/// Looking more often costs more than it brings.
+/// The shortest allowed interval. More frequent checks are not worth their cost.
 const MIN_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A smaller jitter spreads nothing.
+/// The smallest nonzero jitter. Anything less would not spread out the checks.
 const MIN_JITTER: Duration = Duration::from_secs(1);

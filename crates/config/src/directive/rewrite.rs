@@ -1,4 +1,4 @@
-//! `rewrite`: another question is asked, and other records are answered.
+//! `rewrite`: rules that modify queries and their responses.
 
 mod options;
 
@@ -23,101 +23,100 @@ pub use options::OptionAction;
 pub use options::OptionData;
 pub use options::OptionVariable;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new(
     "rewrite [continue|stop] FIELD [exact|prefix|suffix|substring|regex] FROM TO",
 )
 .shaped(TomlShape::Lines);
 
-/// One rule.
+/// One rule of the `rewrite` directive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rewrite {
-    /// Whether later rules count as well once this one was followed.
+    /// Whether later rules are still evaluated after this one matches.
     pub continues: bool,
-    /// What it does.
+    /// The change that the rule makes.
     pub step: RewriteAction,
 }
 
-/// What a rule does.
+/// The change that a `rewrite` rule makes to a query or response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RewriteAction {
-    /// Asks for another name.
+    /// Rewrites the query name.
     Name {
-        /// Which names.
+        /// The query names to match.
         from: NamePattern,
-        /// What is put in place of what was found.
+        /// The replacement for the matched part.
         to: String,
-        /// What is done to names in the answer.
+        /// The rules for rewriting names in the response.
         answers: Vec<AnswerRule>,
     },
-    /// Asks for the second type where the first is asked for.
+    /// Changes the query type from the first to the second.
     Type(Rtype, Rtype),
-    /// Asks in the second class where the first is asked in.
+    /// Changes the query class from the first to the second.
     Class(Class, Class),
-    /// Puts the TTLs of the answer into a range of seconds.
+    /// Clamps the response TTLs for matching names to a minimum and a maximum, in seconds.
     Ttl(NamePattern, u32, u32),
-    /// Changes the EDNS options for upstreams.
+    /// Changes the EDNS options sent to upstreams.
     Option(EdnsOptionRule),
-    /// Asks for another name than the one that an alias in the answer points to.
+    /// Rewrites the target of a CNAME in the response and resolves the new target.
     Alias {
-        /// Which names.
+        /// The CNAME targets to match.
         from: NamePattern,
-        /// What is put in place of what was found.
+        /// The replacement for the matched part.
         to: String,
     },
-    /// Answers the second code in place of the first.
+    /// Replaces the first response code with the second for matching names.
     Rcode(NamePattern, Rcode, Rcode),
 }
 
-/// Names: how they are compared, and with what. All but regular expressions are in
-/// lower case and have a final dot.
+/// A pattern that a `rewrite` rule matches names against. Except for regular expressions, the text
+/// is lowercase and ends with a dot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamePattern {
-    /// How.
+    /// The type of comparison.
     pub kind: NameMatchKind,
-    /// With what; a regular expression is known to compile.
+    /// The text to compare with. A regular expression has already been validated.
     pub text: String,
 }
 
-/// How names are compared.
+/// The way a `rewrite` rule compares a name with its pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameMatchKind {
-    /// The whole name.
+    /// The pattern equals the whole name.
     Exact,
-    /// Its beginning.
+    /// The name starts with the pattern.
     Prefix,
-    /// Its end.
+    /// The name ends with the pattern.
     Suffix,
-    /// Any part of it.
+    /// The name contains the pattern.
     Substring,
-    /// By a regular expression.
+    /// The pattern is a regular expression.
     Regex,
 }
 
-/// What is done to names in the answer.
+/// A rule for rewriting names in the response to a rewritten query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AnswerRule {
-    /// They are put back as they were.
+    /// Reverses the rewrite of the query name.
     Auto,
-    /// Owners that a regular expression finds something in become the second text.
+    /// Replaces owner names that match the regular expression (first field) with the second field.
     Name(String, String),
-    /// So do names that records point to.
+    /// Replaces names in record data that match the regular expression (first field) with the
+    /// second field.
     Value(String, String),
 }
 
-/// What it does for queries.
 pub(crate) fn note(_: &Rewrite) -> String {
     "rewrites queries and responses".to_owned()
 }
 
-/// Reads the occurrences of `rewrite`.
+/// Parses the `rewrite` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
 ) -> Vec<Located<Rewrite>> {
     let mut rules = Vec::with_capacity(written.len());
     for directive in written {
-        // The lines of a block are one line.
+        // The lines inside braces are joined into one rule.
         let lines = directive.block.iter().flatten();
         let lines = lines.flat_map(|line| std::iter::once(&line.name).chain(&line.arguments));
         let line = RawProperty {
@@ -175,8 +174,8 @@ fn read_rule(words: &mut ArgumentCursor<'_>) -> Result<Rewrite, ConfigError> {
     Ok(Rewrite { continues, step })
 }
 
-/// Reads `[KIND] FROM TO [answer auto|name FROM TO|value FROM TO]...`. Only the first
-/// rule about the answer needs the word `answer`.
+/// Parses `[KIND] FROM TO [answer auto|name FROM TO|value FROM
+/// TO]...`. Only the first answer rule needs the keyword `answer`.
 fn read_name(words: &mut ArgumentCursor<'_>) -> Result<RewriteAction, ConfigError> {
     let (from, to) = read_names(words)?;
     let mut answers = Vec::new();
@@ -222,8 +221,8 @@ fn read_names(words: &mut ArgumentCursor<'_>) -> Result<(NamePattern, String), C
     Ok((from, to))
 }
 
-/// Reads `[KIND] NAME`, which `others` more words follow at least. Gives how many
-/// groups a regular expression has as well.
+/// Parses `[KIND] NAME`, which must be followed by at least `others` more tokens. Also returns the
+/// number of capture groups if the pattern is a regular expression.
 fn read_pattern(
     words: &mut ArgumentCursor<'_>,
     others: usize,
@@ -237,7 +236,7 @@ fn read_pattern(
         "regex" => Some(NameMatchKind::Regex),
         _ => None,
     };
-    // A name may be called so, too.
+    // The word may also be a name that happens to equal a keyword.
     let kind = kind.filter(|_| words.remaining() > others);
     if kind.is_some() {
         token = words.expect()?;
@@ -252,7 +251,7 @@ fn read_pattern(
     Ok((NamePattern { kind, text }, groups))
 }
 
-/// Checks that a text uses no group which its regular expression has not.
+/// Checks that the replacement `to` refers only to capture groups that exist.
 fn check_groups(words: &ArgumentCursor<'_>, to: &Token, groups: usize) -> Result<(), ConfigError> {
     let mut rest = to.text.as_str();
     while let Some((_, after)) = rest.split_once('{') {
@@ -301,7 +300,6 @@ fn read_rcode(words: &mut ArgumentCursor<'_>) -> Result<Rcode, ConfigError> {
     })
 }
 
-/// Reads a mnemonic.
 fn read<T>(
     words: &mut ArgumentCursor<'_>,
     what: &str,
@@ -311,7 +309,7 @@ fn read<T>(
     parse(&token.text).ok_or_else(|| words.error(format!("invalid {what} {:?}", token.text)))
 }
 
-/// A part of a name in lower case, with a final dot, as CoreDNS compares them.
+/// Lowercases a name or part of one and appends a final dot, which is how CoreDNS compares names.
 fn normalize_name(text: &str) -> String {
     let mut text = text.to_lowercase();
     if !text.ends_with('.') {

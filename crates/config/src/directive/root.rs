@@ -1,4 +1,4 @@
-//! `root`: where the relative paths of a server block begin.
+//! `root`: the base directory for the relative paths of a server block.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -12,12 +12,11 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("root DIRECTORY")
     .shaped(TomlShape::Arguments)
     .arguments(&[ArgumentForm::word("root")]);
 
-/// Reads the occurrences of `root`.
+/// Parses the last `root` directive of a server block, and warns if the directory does not exist.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -33,7 +32,8 @@ pub(crate) fn setup(
     Some(Located::new(directory, &directive.name.position))
 }
 
-/// The directory that counts, for directives that are read before this one.
+/// Returns the effective root directory, or an empty path if there is none. Used by directives that
+/// are parsed before `root`.
 pub(crate) fn effective_root(directives: &[RawDirective]) -> &Path {
     let mut written = directives.iter().rev();
     let last = written.find(|directive| directive.name.text == FORM.name());

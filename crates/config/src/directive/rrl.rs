@@ -90,7 +90,7 @@ impl Default for Rrl {
     }
 }
 
-/// Reads the occurrences of `rrl`.
+/// Parses the `rrl` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

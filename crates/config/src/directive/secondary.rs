@@ -1,4 +1,4 @@
-//! `secondary`: copies of zones that other servers have.
+//! `secondary`: serves zones transferred from primary servers.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -18,7 +18,6 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("secondary [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("zones")])
@@ -28,29 +27,29 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("secondary [ZONES...]"
         PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
-/// Zones that are copied from other servers.
+/// The settings of one `secondary` directive, which serves zones transferred from primary servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SecondaryZones {
-    /// The zones. Default the block's.
+    /// The zones to transfer. Defaults to the server block's zones.
     pub zones: Vec<Name>,
-    /// Where they come from; at least one.
+    /// The servers to transfer the zones from. Never empty.
     pub primaries: Vec<Primary>,
-    /// The directory that keeps the last copies. Default none.
+    /// The directory in which the last transferred version of each zone is saved, if any.
     pub store: Option<PathBuf>,
-    /// For which names that do not exist the next stage is asked.
+    /// The zones in which queries for nonexistent names fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
 }
 
-/// A server that zones come from.
+/// A primary server that secondary zones are transferred from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Primary {
-    /// Where it is.
+    /// The primary's address and port.
     pub server: SocketAddr,
-    /// What questions and answers are signed with.
+    /// The name of the TSIG key that signs requests and responses, if any.
     pub key: Option<Located<Name>>,
 }
 
-/// Reads the occurrences of `secondary`.
+/// Parses the `secondary` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -79,7 +78,7 @@ pub(crate) fn setup(
                     words.end()?;
                 }
                 "fallthrough" => secondary.fallthrough = Some(Fallthrough::read(words)?),
-                // Aliases are followed anyway.
+                // Accepted for compatibility: CNAMEs are always followed.
                 "upstream" => {
                     words.rest();
                 }

@@ -1,4 +1,4 @@
-//! `template`: answers that are computed from the question.
+//! `template`: responses generated from the query by Go templates.
 
 use portolan_gotemplate::Template as GoTemplate;
 use portolan_proto::Class;
@@ -23,7 +23,6 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::zone::list;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("template CLASS TYPE [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[
@@ -41,35 +40,35 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("template CLASS TYPE [
         PropertyForm::zones("fallthrough [ZONES...]"),
     ]);
 
-/// Answers that are computed from the question.
+/// The settings of one `template` directive, which generates responses from the query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
-    /// Only questions of this class; `None` for any.
+    /// The query class to match, or `None` for any.
     pub class: Option<Class>,
-    /// Only questions of this type; `None` for any.
+    /// The query type to match, or `None` for any.
     pub rtype: Option<Rtype>,
-    /// Only names within these zones.
+    /// The zones that the directive applies to.
     pub zones: Vec<Name>,
-    /// Regular expressions that are known to compile. The first that finds something
-    /// in the name counts; without any, every name does.
+    /// Validated regular expressions for the query name. The first match applies. If the list is
+    /// empty, every name matches.
     pub patterns: Vec<String>,
-    /// Records as in a zone file, with actions of a Go template that is known to be
-    /// one.
+    /// Validated Go templates that each render a record in zone file syntax, with the section that
+    /// it goes into.
     pub records: Vec<(Section, String)>,
-    /// Response code.
+    /// The response code.
     pub rcode: Rcode,
-    /// Number and text of an extended error.
+    /// The info code and text of an Extended DNS Error (RFC 8914).
     pub ederror: Option<(u16, String)>,
-    /// Which names without a match go on to the next stage.
+    /// The zones in which names that match no pattern fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
 }
 
-/// What it does for queries.
+/// Describes the directive's effect on queries in one line.
 pub(crate) fn note(template: &Template) -> String {
     format!("answers names within {}", list(&template.zones))
 }
 
-/// Reads the occurrences of `template`.
+/// Parses the `template` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -121,7 +120,6 @@ fn read_arguments(
     })
 }
 
-/// Reads a property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -156,7 +154,7 @@ fn read_property(
             template.fallthrough = Some(Fallthrough::read(words)?);
             return Ok(());
         }
-        // Aliases are followed anyway.
+        // Accepted for compatibility: CNAMEs are always followed.
         "upstream" => {
             words.rest();
             return Ok(());
@@ -177,7 +175,7 @@ fn read_property(
     Ok(())
 }
 
-/// Checks that a word is a template of a whole record.
+/// Checks that a token is a valid template for a complete record.
 fn check_record(
     words: &ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,

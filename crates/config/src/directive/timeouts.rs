@@ -1,4 +1,4 @@
-//! `timeouts`: how long TCP connections may take.
+//! `timeouts`: timeouts and query limits for TCP connections.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -12,7 +12,6 @@ use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("timeouts").properties(&[
     PropertyForm::word("read DURATION"),
     PropertyForm::word("write DURATION"),
@@ -20,21 +19,21 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("timeouts").properties
     PropertyForm::word("maxtcpqueries NUMBER").with_key("max-tcp-queries"),
 ]);
 
-/// What TCP connections to the addresses of a block may take; `None` for the server's
-/// default. Of several blocks on one address the first that has it decides.
+/// The TCP timeouts of a server block's listeners. `None` uses the server's default. If several
+/// blocks share an address, the first one with `timeouts` applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Timeouts {
-    /// How long a message may take to arrive once it has begun.
+    /// The time allowed for receiving the rest of a message after its first byte.
     pub read: Option<Duration>,
-    /// How long a response may take to be accepted.
+    /// The time allowed for writing a response.
     pub write: Option<Duration>,
-    /// How long a connection may be silent.
+    /// The time after which an idle connection is closed.
     pub idle: Option<Duration>,
-    /// Queries of one connection; `None` for any number.
+    /// The maximum number of queries per connection, or `None` for no limit.
     pub queries: Option<NonZeroU32>,
 }
 
-/// Reads the occurrences of `timeouts`.
+/// Parses the last `timeouts` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -76,7 +75,7 @@ fn read_duration(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError
     Ok(duration)
 }
 
-/// Reads a number of queries; -1 is any.
+/// Parses `maxtcpqueries`. Returns `None` for -1, which means no limit.
 fn read_queries(words: &mut ArgumentCursor<'_>) -> Result<Option<NonZeroU32>, ConfigError> {
     let token = words.expect()?;
     let number = words.integer_of(token)?;
@@ -92,6 +91,5 @@ fn read_queries(words: &mut ArgumentCursor<'_>) -> Result<Option<NonZeroU32>, Co
     Ok(Some(queries))
 }
 
-/// What a timeout may be.
 const TIMEOUT_RANGE: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(24 * 60 * 60);

@@ -1,4 +1,4 @@
-//! `tls`: the certificates that a server shows to clients.
+//! `tls`: server certificates and client authentication.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -15,7 +15,6 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("tls [CERTIFICATE KEY [AUTHORITIES] | self | off]")
         .negated("off")
@@ -37,76 +36,78 @@ pub(crate) const FORM: DirectiveForm =
             PropertyForm::word("keylog FILE"),
         ]);
 
-/// Who a server is, and whom it serves. Of several blocks on one address the first that
-/// has it decides.
+/// The settings of the `tls` directive: server certificates and client authentication. If several
+/// blocks share an address, the first one with `tls` applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
-    /// What it shows: files before those of proxies. Empty where a proxy ends TLS.
+    /// The certificate sources, with plain files before the stores of proxies. Empty if a proxy
+    /// terminates TLS.
     pub certificates: Vec<TlsCertificateSource>,
-    /// File of the authorities that vouch for clients; `None` for those of the system.
+    /// The CA file for verifying client certificates, or `None` for the system roots.
     pub authorities: Option<PathBuf>,
-    /// Whether clients show a certificate. Default no.
+    /// Whether clients must present a certificate. Not requested by default.
     pub client_auth: ClientAuth,
-    /// What clients of plain DNS are told of it.
+    /// The way encrypted listeners are advertised to plain DNS clients (RFC 9462).
     pub designated: DdrSettings,
-    /// File that takes the secrets of connections.
+    /// The file that TLS session secrets are logged to, for debugging.
     pub keylog: Option<PathBuf>,
 }
 
-/// What a server shows to clients.
+/// A source of certificates that the server presents to TLS clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TlsCertificateSource {
-    /// One in files.
+    /// A certificate chain and private key in PEM files.
     Files {
-        /// The certificate, and those between it and an authority.
+        /// The file with the certificate and its intermediates.
         chain: PathBuf,
-        /// Its key.
+        /// The private key file.
         key: PathBuf,
     },
-    /// Those in Traefik's `acme.json`.
+    /// The certificates in Traefik's `acme.json`.
     Traefik(PathBuf),
-    /// Those in Caddy's data directory.
+    /// The certificates in Caddy's data directory.
     Caddy(PathBuf),
-    /// One that it makes when it starts, for clients that check none.
+    /// A self-signed certificate generated at startup, for clients that do not verify it.
     SelfSigned,
 }
 
-/// What clients of plain DNS are told of encrypted listeners (RFC 9462).
+/// The settings for Discovery of Designated Resolvers (RFC 9462), which advertises encrypted
+/// listeners to plain DNS clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DdrSettings {
-    /// When they are told.
+    /// The condition under which listeners are advertised.
     pub policy: DdrPolicy,
-    /// The name; `None` for that in the certificate.
+    /// The server name to advertise, or `None` for the name in the certificate.
     pub name: Option<Name>,
-    /// The addresses; empty for the one that a client has asked.
+    /// The addresses to advertise. If empty, the address that the client queried is used.
     pub addresses: Vec<IpAddr>,
 }
 
-/// When clients are told of an encrypted listener.
+/// The condition under which an encrypted listener is advertised to clients (RFC 9462).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DdrPolicy {
-    /// Never.
+    /// Never advertise the listener.
     Off,
-    /// If its certificate has its address.
+    /// Advertise the listener only if its certificate includes its IP address.
     #[default]
     Verifiable,
-    /// Whatever its certificate has.
+    /// Advertise the listener regardless of its certificate.
     Always,
 }
 
-/// Whether clients show a certificate.
+/// The policy for TLS client certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ClientAuth {
-    /// They are not asked.
+    /// No certificate is requested.
     #[default]
     No,
-    /// What they show has to be good.
+    /// A certificate is optional, but must be valid if presented.
     IfGiven,
-    /// They have to.
+    /// A valid certificate is required.
     Required,
 }
 
-/// Reads the occurrences of `tls`.
+/// Parses the `tls` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -139,7 +140,8 @@ pub(crate) fn setup(
         if !is_reported {
             scope.error_at(&directive.name, USAGE);
         }
-        // Nothing is served; this keeps the mistake from being taken for `tls off` as well.
+        // The configuration is rejected anyway. This placeholder keeps later checks from treating
+        // it as `tls off`.
         tls.certificates.push(TlsCertificateSource::SelfSigned);
     }
     if tls.client_auth != ClientAuth::No && tls.authorities.is_none() {
@@ -154,7 +156,7 @@ pub(crate) fn setup(
             .sink
             .warn(&directive.name.position, message.to_owned());
     }
-    // TOML has no order among keys.
+    // TOML keys are unordered, so impose a fixed order.
     tls.certificates
         .sort_by_key(|certificate| match certificate {
             TlsCertificateSource::Files { .. } => 0,
@@ -165,16 +167,13 @@ pub(crate) fn setup(
     Some(Located::new(tls, &directive.name.position))
 }
 
-// === impl Tls ===
-
 impl Tls {
-    /// Whether a proxy ends TLS.
+    /// Returns whether the directive is `tls off`, meaning that a proxy terminates TLS.
     pub fn is_off(&self) -> bool {
         self.certificates.is_empty()
     }
 }
 
-/// Reads one property.
 fn read_property(
     tls: &mut Tls,
     words: &mut ArgumentCursor<'_>,
@@ -216,7 +215,6 @@ fn read_property(
     words.end()
 }
 
-/// A certificate in two files.
 fn certificate_files(
     scope: &DirectiveScope<'_>,
     chain: &Token,
@@ -261,7 +259,7 @@ fn read_designated(words: &mut ArgumentCursor<'_>) -> Result<DdrSettings, Config
     })
 }
 
-/// Reads whether clients show a certificate, in CoreDNS's words.
+/// Parses a `client_auth` mode, using CoreDNS's keywords.
 fn read_client_auth(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -288,15 +286,12 @@ fn read_client_auth(
     }
 }
 
-/// How it is written, for a person.
 pub(crate) const USAGE: &str = "write 'tls CERTIFICATE KEY' with two files, 'tls self' for clients that do not verify \
      certificates, 'traefik FILE' or 'caddy DIRECTORY' in the braces of 'tls', or 'tls off' \
      behind a proxy that terminates TLS";
 
-/// What is said where the authorities of the system vouch for clients.
 const PUBLIC_CA_WARNING: &str = "client_auth admits any client with a certificate from a public CA: write 'client_ca FILE' \
      with your own CA";
 
-/// What is said of CoreDNS's properties for ACME.
 const ACME_UNSUPPORTED_ERROR: &str = "this server does not obtain certificates itself, but reads those of other programs: write \
      'traefik FILE', 'caddy DIRECTORY' or 'file CERTIFICATE KEY'";

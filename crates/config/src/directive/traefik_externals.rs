@@ -1,7 +1,6 @@
-//! `traefik-externals`: names from the rules of Traefik's files.
+//! `traefik-externals`: serves the host names found in the rules of Traefik's configuration files.
 //!
-//! The environment comes after the file: what it sets replaces what the file
-//! says, as in Joyride.
+//! As in Joyride, environment variables override the settings in the file.
 
 use std::path::PathBuf;
 
@@ -20,7 +19,6 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("traefik-externals").properties(&[
     PropertyForm::word("directory PATH"),
     PropertyForm::words("env_file PATH..."),
@@ -29,24 +27,25 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("traefik-externals").p
     PropertyForm::zones("fallthrough [ZONES...]"),
 ]);
 
-/// Names from Traefik's files.
+/// The settings of the `traefik-externals` directive, which serves host names from Traefik's
+/// configuration files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraefikExternals {
-    /// Whether the directive is in force (`TRAEFIK_EXTERNALS_ENABLED`).
+    /// Whether the directive is enabled (`TRAEFIK_EXTERNALS_ENABLED`).
     pub enabled: bool,
-    /// Directory of the files. Default `/etc/traefik/external-enabled`.
+    /// The directory of Traefik's files. Defaults to `/etc/traefik/external-enabled`.
     pub directory: PathBuf,
-    /// Files of variables for templates; later ones beat earlier ones.
+    /// Files with variables for templates. Later files override earlier ones.
     pub env_files: Vec<PathBuf>,
-    /// Where the names point.
+    /// The addresses that the names resolve to.
     pub host: HostAddresses,
     /// TTL in seconds, 0..=2147483647. Default 60.
     pub ttl: u32,
-    /// Which unknown names the next stage is asked for.
+    /// The zones in which unknown names fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
 }
 
-/// Reads the occurrences of `traefik-externals`, which add up.
+/// Parses and merges the `traefik-externals` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -84,7 +83,6 @@ pub(crate) fn setup(
     Some(Located::new(traefik, position))
 }
 
-/// Reads one property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     traefik: &mut TraefikExternals,
@@ -107,13 +105,13 @@ fn read_property(
     words.end()
 }
 
-/// The paths of a text, apart by commas.
+/// Splits a comma-separated list of paths.
 fn paths(text: &str) -> impl Iterator<Item = PathBuf> {
     let paths = text.split(',').map(str::trim);
     paths.filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-/// Applies the environment, which beats the file.
+/// Applies environment variables, which override the configuration file.
 fn apply_environment(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -139,7 +137,7 @@ fn apply_environment(
     if let Some(value) = scope.variable("TRAEFIK_EXTERNALS_TTL") {
         match parse_ttl(&value) {
             Some(ttl) => traefik.ttl = ttl,
-            // Joyride passes over it, so setups that run have it.
+            // Only a warning: Joyride ignores an invalid value, so working setups may contain one.
             None => scope.sink.warn(
                 position,
                 format!("invalid TRAEFIK_EXTERNALS_TTL env var: {value}: it has no effect"),

@@ -1,4 +1,4 @@
-//! `transfer`: zones for other servers.
+//! `transfer`: allows secondaries to transfer zones.
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -21,7 +21,6 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::zone::list;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("transfer [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("zones")])
@@ -30,38 +29,38 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("transfer [ZONES...]")
         PropertyForm::word("source ADDRESS"),
     ]);
 
-/// Who gets some zones.
+/// The settings of one `transfer` directive, which controls outgoing zone transfers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transfer {
-    /// The zones within these. Default the block's.
+    /// The directive applies to all zones within these. Defaults to the server block's zones.
     pub zones: Vec<Name>,
-    /// Who gets them; at least one.
+    /// The clients that may transfer the zones. Never empty.
     pub to: Vec<TransferGrant>,
-    /// The address that they are told from that a zone has changed.
+    /// The source address of NOTIFY messages.
     pub source: Option<IpAddr>,
 }
 
-/// Who gets zones.
+/// A rule that allows some clients to transfer zones.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransferGrant {
-    /// Where from.
+    /// The client addresses that the rule covers.
     pub clients: TransferClients,
-    /// What the question has to be signed with.
+    /// The name of the TSIG key that requests must be signed with, if any.
     pub key: Option<Located<Name>>,
 }
 
-/// Clients of transfers.
+/// The client addresses that may request a zone transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferClients {
-    /// Anybody.
+    /// Any client.
     Any,
-    /// Whoever is in a network.
+    /// Any client in this network.
     Network(IpNet),
-    /// One server, which is told when a zone has changed, at this port.
+    /// One server, which is also sent a NOTIFY at this port when a zone changes.
     Server(SocketAddr),
 }
 
-/// What it does for queries.
+/// Describes the directive's effect on queries in one line.
 pub(crate) fn note(transfer: &Transfer) -> String {
     format!(
         "serves zone transfers for zones within {}",
@@ -69,7 +68,7 @@ pub(crate) fn note(transfer: &Transfer) -> String {
     )
 }
 
-/// Reads the occurrences of `transfer`.
+/// Parses the `transfer` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -116,11 +115,11 @@ pub(crate) fn setup(
     transfers
 }
 
-/// An address, and the key for it.
+/// An address paired with the name of its TSIG key, if any.
 pub(crate) type AddressWithKey<T> = (T, Option<Located<Name>>);
 
-/// Reads `ADDRESS... [key NAME]`, which may follow one another. A key is for the
-/// addresses before it.
+/// Parses one or more groups of `ADDRESS... [key NAME]`. A key applies to the addresses between it
+/// and the previous key.
 pub(crate) fn read_addresses_with_keys<T>(
     words: &mut ArgumentCursor<'_>,
     read: impl Fn(&ArgumentCursor<'_>, &Token) -> Result<T, ConfigError>,
@@ -148,7 +147,7 @@ pub(crate) fn read_addresses_with_keys<T>(
     Ok(found)
 }
 
-/// Who is meant by a word.
+/// Parses `*`, a network or a server address.
 fn read_clients(words: &ArgumentCursor<'_>, token: &Token) -> Result<TransferClients, ConfigError> {
     match token.text.as_str() {
         "*" => Ok(TransferClients::Any),
@@ -157,7 +156,7 @@ fn read_clients(words: &ArgumentCursor<'_>, token: &Token) -> Result<TransferCli
     }
 }
 
-/// The server that a word names: an address, with a port or without.
+/// Parses an IP address with an optional port, which defaults to 53.
 pub(crate) fn parse_server_address(
     words: &ArgumentCursor<'_>,
     token: &Token,

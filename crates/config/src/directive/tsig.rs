@@ -1,4 +1,4 @@
-//! `tsig`: keys that messages are signed with, and questions that have to be signed.
+//! `tsig`: TSIG keys, and the queries that must be signed with one.
 
 pub(crate) mod key_file;
 
@@ -19,7 +19,6 @@ use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 use crate::zone::list;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")
     .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
@@ -36,32 +35,30 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")
         PropertyForm::words("require_opcode OPCODE..."),
     ]);
 
-/// Signed messages.
+/// The settings of the `tsig` directive: keys and signature requirements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tsig {
-    /// Only questions for names within these are looked at. Default the block's.
+    /// The zones in which queries are checked. Defaults to the server block's zones.
     pub zones: Vec<Name>,
-    /// The keys. They are known to every server block.
+    /// The keys, which are available to every server block.
     pub keys: Vec<Located<TsigKey>>,
-    /// Questions of these types have to be signed. Default none.
+    /// The query types that must be signed. None by default.
     pub require: TsigRequirement<Rtype>,
-    /// Messages of these kinds have to be signed. Default none.
+    /// The opcodes of messages that must be signed. None by default.
     pub require_opcode: TsigRequirement<Opcode>,
 }
 
-/// What has to be signed.
+/// The set of query types or opcodes that require a TSIG signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TsigRequirement<T> {
-    /// Everything.
+    /// Every message must be signed.
     All,
-    /// These.
+    /// Only messages with one of these values must be signed.
     Only(Vec<T>),
 }
 
-// === impl Required ===
-
 impl<T: PartialEq> TsigRequirement<T> {
-    /// Whether it has to be signed.
+    /// Returns whether a message with this type or opcode must be signed.
     pub fn applies_to(&self, value: &T) -> bool {
         match self {
             Self::All => true,
@@ -70,7 +67,7 @@ impl<T: PartialEq> TsigRequirement<T> {
     }
 }
 
-/// What it does for queries.
+/// Describes the directive's effect on queries in one line.
 pub(crate) fn note(tsig: &Tsig) -> String {
     let what = match (&tsig.require, &tsig.require_opcode) {
         (TsigRequirement::Only(types), TsigRequirement::Only(opcodes))
@@ -84,7 +81,7 @@ pub(crate) fn note(tsig: &Tsig) -> String {
     format!("{what}, within {}", list(&tsig.zones))
 }
 
-/// Reads the occurrences of `tsig`.
+/// Parses the `tsig` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -132,7 +129,7 @@ pub(crate) fn setup(
     Some(Located::new(tsig, &directive.name.position))
 }
 
-/// Reads `NAME SECRET [ALGORITHM]`. No message repeats a word that may be the secret.
+/// Parses `NAME SECRET [ALGORITHM]`. Errors never quote a token that could be the secret.
 fn read_secret(words: &mut ArgumentCursor<'_>) -> Result<Located<TsigKey>, ConfigError> {
     let property = words.current();
     let (name, secret, algorithm) = match words.rest() {
@@ -160,17 +157,16 @@ fn read_secret(words: &mut ArgumentCursor<'_>) -> Result<Located<TsigKey>, Confi
     ))
 }
 
-/// The name of a key.
 pub(crate) fn parse_key_name(text: &str) -> Option<Name> {
     Name::from_ascii_or_idn(text).ok()
 }
 
-/// A secret in base 64; an empty one is none.
+/// Decodes a base64 secret. Returns `None` if it is invalid or empty.
 pub(crate) fn decode_secret(text: &str) -> Option<Vec<u8>> {
     portolan_text::base64(text).filter(|octets| !octets.is_empty())
 }
 
-/// Reads words that each name something, or `all`, or `none`.
+/// Parses `all`, `none` or a list of values.
 fn read_required<T>(
     words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,

@@ -1,25 +1,22 @@
-//! What becomes of a name that nobody knows.
+//! The response to queries for names that no local source has.
 
-/// The answer to a name that no local stage knows and that does not fall
-/// through.
+/// The response for a name that no local stage can answer and that does not fall through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnknownAction {
-    /// No answer at all, as Joyride has it: the client asks another server.
+    /// Send no response, as Joyride does, so that the client tries another server.
     Drop,
-    /// The name does not exist.
+    /// Respond with NXDOMAIN.
     NxDomain,
-    /// The server will not answer.
+    /// Respond with REFUSED.
     Refused,
-    /// The name exists and has no record of that type.
+    /// Respond with NOERROR and no records.
     NoData,
-    /// The server failed, as CoreDNS's `hosts` has it.
+    /// Respond with SERVFAIL, as CoreDNS's `hosts` does.
     ServFail,
 }
 
-// === impl UnknownAction ===
-
 impl UnknownAction {
-    /// Reads the name of an action, in any case.
+    /// Parses an action name, ignoring case. Returns `None` if it is unknown.
     pub fn parse(text: &str) -> Option<Self> {
         Some(match text.to_ascii_lowercase().as_str() {
             "drop" | "timeout" | "none" => Self::Drop,
@@ -32,5 +29,5 @@ impl UnknownAction {
     }
 }
 
-/// The names of the actions, for messages.
+/// The list of action names for error messages.
 pub(crate) const VALID_ACTIONS: &str = "valid: drop, nxdomain, refused, nodata, servfail";

@@ -1,4 +1,4 @@
-//! `view`: which queries a server block is for.
+//! `view`: restricts a server block to the queries that match conditions.
 
 use portolan_expression::Expression;
 
@@ -12,21 +12,20 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("view NAME")
     .arguments(&[ArgumentForm::word("name")])
     .properties(&[PropertyForm::words("expr CONDITION")]);
 
-/// Which queries a server block is for.
+/// The settings of the `view` directive, which restricts a server block to matching queries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View {
-    /// What metrics and templates call it.
+    /// The view's name, as used in metrics and templates.
     pub name: String,
-    /// What has to be true of a query. Each is known to be a condition.
+    /// Validated expressions that must all be true for a query.
     pub conditions: Vec<String>,
 }
 
-/// What it does for queries.
+/// Describes the directive's effect on queries in one line.
 pub(crate) fn note(view: &View) -> String {
     match &*view.conditions {
         [] => "selects this block for every query".to_owned(),
@@ -37,7 +36,7 @@ pub(crate) fn note(view: &View) -> String {
     }
 }
 
-/// Reads the occurrences of `view`.
+/// Parses the `view` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -50,7 +49,8 @@ pub(crate) fn setup(
             "expr" => read_condition(words, scope),
             _ => Err(words.unknown_property()),
         };
-        // One with a mistake is a condition all the same: the block does not take every query.
+        // Keep an invalid condition as a placeholder, so that later checks do not treat the block
+        // as matching every query.
         conditions.push(condition.as_ref().cloned().unwrap_or_default());
         condition.map(drop)
     });
@@ -66,13 +66,13 @@ fn read_name(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     Ok(name)
 }
 
-/// Reads a condition, which is every word that is left.
+/// Joins the remaining tokens into one expression and validates it.
 fn read_condition(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
 ) -> Result<String, ConfigError> {
     let mut text = String::new();
-    // How many characters come before each word.
+    // The character offset of each token in `text`.
     let mut starts = Vec::new();
     let mut length = 0;
     for token in words.expect_rest()? {
@@ -90,7 +90,7 @@ fn read_condition(
         let Some((start, token)) = before.checked_sub(1).and_then(|it| starts.get(it)) else {
             return words.current().position.clone();
         };
-        // What is within quotes may be in another line than they begin in.
+        // Quoted text may span lines, so point at the start of the token.
         let column = if token.literal { 0 } else { at - start };
         let mut position = token.position.clone();
         let column = u32::try_from(column).unwrap_or(u32::MAX);
@@ -105,15 +105,15 @@ fn read_condition(
     Ok(text)
 }
 
-/// Conditions that all have to be true, as one.
+/// Combines conditions into one with `&&`.
 pub(crate) fn join_conditions<'c>(conditions: impl IntoIterator<Item = &'c str>) -> String {
     let conditions = conditions.into_iter();
     let conditions: Vec<String> = conditions.map(|one| format!("({one})")).collect();
     conditions.join(" && ")
 }
 
-/// A word of a condition. The Corefile takes double quotes off a text, and it needs quotes
-/// in a condition: `type() == "A"`.
+/// Returns a token as expression source. Restores the quotes that the Corefile lexer strips from a
+/// string, as in `type() == "A"`.
 pub(crate) fn as_written(token: &Token) -> String {
     let text = &token.text;
     let is_part = |character: char| character.is_alphanumeric() || "-_.:/".contains(character);
@@ -127,7 +127,7 @@ pub(crate) fn as_written(token: &Token) -> String {
     }
 }
 
-/// Words that mean something in a condition, and have no parentheses.
+/// The keywords of the expression language, which must not be quoted.
 const KEYWORDS: [&str; 10] = [
     "true",
     "false",

@@ -1,4 +1,4 @@
-//! `wan-address`: how the public address is found.
+//! `wan-address`: configures the detection of the host's public address.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::Duration;
@@ -15,7 +15,6 @@ use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 use crate::words::ArgumentCursor;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("wan-address")
     .shaped(TomlShape::Process)
     .properties(&[
@@ -34,22 +33,21 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("wan-address")
         PropertyForm::word("endpoint ADDRESS"),
     ]);
 
-/// How the public address is found. One in any block is enough for the process.
+/// The settings for detecting the public address. A `wan-address` in any server block applies to
+/// the whole process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WanAddress {
-    /// Who is asked, and how.
+    /// The servers to query and the options for querying them.
     pub settings: WanSettings,
-    /// Where `/raw` is, beside the `health` addresses.
+    /// An address that serves `/raw`, in addition to the `health` addresses.
     pub endpoint: Option<ListenAddress>,
 }
 
-/// Most servers.
 const MAX_SERVERS: u8 = 16;
 
-/// The port of STUN.
 const STUN_PORT: u16 = 3478;
 
-/// Reads the occurrences of `wan-address`.
+/// Parses the `wan-address` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -76,7 +74,6 @@ pub(crate) fn setup(
     Some(Located::new(wan, &directive.name.position))
 }
 
-/// Reads one property.
 fn read_property(words: &mut ArgumentCursor<'_>, wan: &mut WanAddress) -> Result<(), ConfigError> {
     let settings = &mut wan.settings;
     match words.current().text.as_str() {
@@ -119,7 +116,6 @@ fn read_property(words: &mut ArgumentCursor<'_>, wan: &mut WanAddress) -> Result
     Ok(())
 }
 
-/// Reads a line of servers.
 fn read_servers(
     words: &mut ArgumentCursor<'_>,
     servers: &mut Vec<WanServer>,
@@ -149,7 +145,7 @@ fn read_servers(
     Ok(())
 }
 
-/// The server that a text is, behind the property `kind`.
+/// Parses a server listed after the property `kind`. Returns `None` if it is invalid.
 fn parse_server(kind: &str, text: &str) -> Option<WanServer> {
     let (protocol, default_port, rest) = match (kind, text.split_once("://")) {
         ("stun", None) => (WanProtocol::Stun, STUN_PORT, text),

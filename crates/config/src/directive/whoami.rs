@@ -1,4 +1,4 @@
-//! `whoami`: answers with the address and the port of who asks.
+//! `whoami`: responds with the client's address and port.
 
 use crate::directive::debug;
 use crate::form::DirectiveForm;
@@ -6,15 +6,14 @@ use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("whoami");
 
-/// What it does for queries.
+/// Describes the directive's effect on queries in one line.
 pub(crate) fn note((): &()) -> String {
     "answers".to_owned()
 }
 
-/// Reads the occurrences of `whoami`.
+/// Parses the `whoami` directive of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],

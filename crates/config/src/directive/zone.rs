@@ -1,4 +1,4 @@
-//! `zone`: a zone made of the names that the other directives of the block know.
+//! `zone`: synthesizes an authoritative zone from the names of the block's other directives.
 
 use std::net::IpAddr;
 
@@ -16,7 +16,6 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::words::parse_integer;
 
-/// How it is written.
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("zone [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("zones")])
@@ -38,54 +37,54 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("zone [ZONES...]")
         PropertyForm::words("alias ZONES..."),
     ]);
 
-/// Zones made of the names known here.
+/// The settings of one `zone` directive, which synthesizes authoritative zones from local names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SynthesizedZone {
-    /// The zones. Default the block's.
+    /// The zone names. Defaults to the server block's zones.
     pub zones: Vec<Name>,
-    /// Their servers, the primary first. Without any, `ns` in each zone is one, which has
-    /// the addresses of this host.
+    /// The name servers, primary first. If empty, each zone gets the server `ns.ZONE` with this
+    /// host's addresses.
     pub servers: Vec<ZoneServer>,
-    /// Who is responsible, as a name: the first label is the part before the `@`. Default
-    /// `hostmaster` in each zone.
+    /// The SOA mailbox, whose first label is the part before the `@`. Defaults to `hostmaster` in
+    /// each zone.
     pub mailbox: Option<Name>,
-    /// What secondaries go by.
+    /// The SOA timers.
     pub times: ZoneTimes,
-    /// Further zones that have the same names.
+    /// Additional zones that contain the same names.
     pub aliases: Vec<Name>,
 }
 
-/// A server of a zone.
+/// A name server of a synthesized zone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneServer {
-    /// Its name.
+    /// The server's host name.
     pub name: Name,
-    /// Its addresses. One within the zone that has none gets those of this host.
+    /// The server's addresses. If empty and the name is within the zone, this host's addresses are
+    /// used.
     pub addresses: Vec<IpAddr>,
 }
 
-/// The times of a zone, in seconds (RFC 1035 section 3.3.13).
+/// The SOA timers of a zone, in seconds (RFC 1035 section 3.3.13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ZoneTimes {
-    /// How often a secondary looks for changes. Default 300.
+    /// The interval at which secondaries check for changes. Defaults to 300.
     pub refresh: u32,
-    /// After how long it looks again if that failed. Default 60.
+    /// The delay before a secondary retries a failed check. Defaults to 60.
     pub retry: u32,
-    /// For how long it answers without having reached the primary. Default 604800.
+    /// The time for which a secondary keeps serving the zone without reaching the primary. Defaults
+    /// to 604800.
     pub expire: u32,
-    /// For how long a denial is believed. Default 30.
+    /// The TTL of negative responses. Defaults to 30.
     pub minimum: u32,
 }
 
-// === impl MadeZone ===
-
 impl SynthesizedZone {
-    /// Whether a zone is one of these.
+    /// Returns whether `zone` is one of this directive's zones or aliases.
     fn defines_zone(&self, zone: &Name) -> bool {
         self.zones.contains(zone) || self.aliases.contains(zone)
     }
 
-    /// The servers of one of the zones, the primary first.
+    /// Returns the name servers of `zone`, primary first.
     pub fn servers_of(&self, zone: &Name) -> Vec<ZoneServer> {
         if !self.servers.is_empty() {
             return self.servers.clone();
@@ -98,7 +97,7 @@ impl SynthesizedZone {
         server.into_iter().collect()
     }
 
-    /// The names of servers that have the addresses of this host.
+    /// Returns the names of the name servers that resolve to this host's addresses.
     pub fn own_servers(&self) -> Vec<Name> {
         let servers = self.zones.iter().flat_map(|zone| {
             let servers = self.servers_of(zone).into_iter();
@@ -119,7 +118,7 @@ impl Default for ZoneTimes {
     }
 }
 
-/// Reads the occurrences of `zone`.
+/// Parses the `zone` directives of a server block.
 pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
@@ -154,7 +153,6 @@ pub(crate) fn setup(
     synthesized
 }
 
-/// Reads one property.
 fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveScope<'_>,
@@ -207,7 +205,7 @@ fn read_property(
 fn read_times(words: &mut ArgumentCursor<'_>) -> Result<ZoneTimes, ConfigError> {
     let mut read = |what| {
         let token = words.expect()?;
-        // Zone files have seconds.
+        // A plain number is in seconds, as in zone files.
         let seconds = match parse_integer(&token.text) {
             Some(seconds) => u64::try_from(seconds).ok(),
             None => Some(words.duration_of(token, what)?.as_secs()),
@@ -236,11 +234,9 @@ fn read_times(words: &mut ArgumentCursor<'_>) -> Result<ZoneTimes, ConfigError> 
     Ok(times)
 }
 
-/// The name that a word is.
 fn parse_name(words: &ArgumentCursor<'_>, token: &Token) -> Result<Name, ConfigError> {
     let name = Name::from_ascii_or_idn(&token.text);
     name.map_err(|error| words.error_at(token, format!("'{}': {error}", token.text)))
 }
 
-/// Most seconds that a time may have.
 const MAX_TIMER_SECONDS: u64 = (1 << 31) - 1;

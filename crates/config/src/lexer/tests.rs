@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A word as `line:column:text`.
+/// Returns the tokens of `text`, each formatted as `line:column:text`.
 fn words(text: &str) -> Vec<String> {
     let mut sink = Diagnostics::default();
     let tokens = lex(&Arc::from("Corefile"), text, &mut sink);
@@ -12,7 +12,7 @@ fn words(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// How many errors and warnings a text gives.
+/// Returns the number of errors and of warnings for `text`.
 fn findings(text: &str) -> (usize, usize) {
     let mut sink = Diagnostics::default();
     lex(&Arc::from("Corefile"), text, &mut sink);

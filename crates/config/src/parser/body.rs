@@ -1,5 +1,4 @@
-//! What stands between the braces of a server block: directives, and the
-//! lines of their own blocks.
+//! Parses the body of a server block: directives and their properties.
 
 use crate::catalog;
 use crate::diagnostic::ConfigError;
@@ -12,11 +11,9 @@ use crate::token::RawDirective;
 use crate::token::RawProperty;
 use crate::token::Token;
 
-// === impl Parser ===
-
 impl CorefileParser<'_> {
-    /// Reads directives to the closing brace of the block that begins at
-    /// `braced`, or to the end of the file.
+    /// Parses directives up to the closing brace of the block that starts at `braced`, or to the
+    /// end of the file if it is `None`.
     pub(super) fn directives(
         &mut self,
         braced: Option<&SourcePosition>,
@@ -69,7 +66,8 @@ impl CorefileParser<'_> {
         directive
     }
 
-    /// Opens the block of a directive whose brace lacks its space.
+    /// Reports a `{` that is attached to the directive's last token, and parses the block that it
+    /// opens.
     fn open_glued(&mut self, directive: &mut RawDirective) {
         let last = directive
             .arguments
@@ -135,8 +133,7 @@ impl CorefileParser<'_> {
         }
     }
 
-    /// Reports a `{` at the beginning of a line among directives, and gives
-    /// its block to the directive before it.
+    /// Reports a `{` at the start of a line, and attaches its block to the preceding directive.
     fn brace_on_its_own_line(&mut self, brace: &Token, into: &mut [RawDirective]) {
         let message = "Unexpected token '{', expecting argument \
                        (the '{' belongs on the line of its directive)";
@@ -160,7 +157,7 @@ impl CorefileParser<'_> {
         }
     }
 
-    /// Reports what follows a closing brace on its line.
+    /// Reports an error if anything follows a closing brace on the same line.
     fn expect_line_end(&mut self) {
         if !self.stream.continues_line() {
             return;

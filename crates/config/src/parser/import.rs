@@ -1,7 +1,7 @@
-//! `import`: snippets first, then files.
+//! `import`: includes a snippet, or else the files that match a pattern.
 //!
-//! A relative path is relative to the directory of the file that holds the
-//! `import`. A pattern may hold one `*` and one `?`.
+//! A relative path is resolved against the directory of the importing file. A pattern may contain
+//! one `*` and one `?`.
 
 use std::io;
 use std::path::Path;
@@ -19,10 +19,8 @@ use crate::parser::CorefileParser;
 use crate::position::SourcePosition;
 use crate::token::Token;
 
-// === impl Parser ===
-
 impl CorefileParser<'_> {
-    /// Does the import whose keyword was just taken.
+    /// Processes an `import` whose keyword was just consumed.
     pub(super) fn import(&mut self, keyword: &Token) {
         let mut arguments = Vec::new();
         while self.stream.peek().is_some_and(|token| !token.closes()) {
@@ -32,7 +30,7 @@ impl CorefileParser<'_> {
             arguments.push(token);
         }
         if self.references == EnvExpansion::Kept {
-            // What is imported depends on them.
+            // The argument must be expanded anyway, because it determines what is imported.
             arguments = expand_all(arguments, self.env, self.sink);
         }
         let result = match arguments.as_slice() {
@@ -53,7 +51,8 @@ impl CorefileParser<'_> {
         self.sink.ok_or_record(result);
     }
 
-    /// Puts a snippet, or the files of a pattern, in front of what is left.
+    /// Pushes the tokens of a snippet, or of the files that match a pattern, in front of the
+    /// remaining input.
     fn import_one(&mut self, target: &Token) -> Result<(), ConfigError> {
         if let Some(tokens) = self.snippets.get(&target.text) {
             self.snippet_imports += 1;
@@ -92,13 +91,14 @@ impl CorefileParser<'_> {
         )
     }
 
-    /// Counts words that are read once more. The lexer has counted their first reading.
+    /// Charges reused tokens to the size budget. The lexer has already counted their first use.
     fn count(&mut self, tokens: &[Token], target: &Token) {
         let bytes = tokens.iter().map(|token| token.text.len()).sum();
         self.sink.count_words(tokens.len(), bytes, &target.position);
     }
 
-    /// Pushes the sources unless too much has been imported.
+    /// Pushes `sources` onto the token stream, or fails with `message` if an import limit is
+    /// exceeded.
     fn push_within_limit(
         &mut self,
         count: usize,
@@ -108,7 +108,7 @@ impl CorefileParser<'_> {
         sources: Vec<Arc<[Token]>>,
     ) -> Result<(), ConfigError> {
         if count > limit || self.sink.has_stopped() {
-            // What is left would import as much again.
+            // The remaining input would repeat the same imports.
             self.give_up();
             return Err(ConfigError::parsing(&target.position, message));
         }
@@ -118,7 +118,7 @@ impl CorefileParser<'_> {
         Ok(())
     }
 
-    /// The files a pattern stands for, sorted by name.
+    /// Returns the files that match an import pattern, sorted by name.
     fn resolve_import_paths(&mut self, target: &Token) -> Result<Vec<PathBuf>, ConfigError> {
         let pattern = target.text.as_str();
         let count = |wildcard: char| pattern.matches(wildcard).count();
@@ -145,7 +145,7 @@ impl CorefileParser<'_> {
         Ok(paths)
     }
 
-    /// The directory of the file a word stands in.
+    /// Returns the absolute directory of the file that contains `position`.
     fn directory_of(&self, position: &SourcePosition) -> PathBuf {
         let path = Path::new(&*position.file);
         let is_stream = STDIN_NAMES.contains(&&*position.file);
@@ -161,7 +161,7 @@ impl CorefileParser<'_> {
         std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned())
     }
 
-    /// The words of a file.
+    /// Returns the tokens of a file, reading it only on first use.
     fn read(&mut self, path: &Path, target: &Token) -> Result<Arc<[Token]>, ConfigError> {
         if let Some(tokens) = self.files.get(path) {
             let tokens = Arc::clone(tokens);
@@ -196,21 +196,17 @@ impl CorefileParser<'_> {
     }
 }
 
-/// Why a file cannot be imported.
+/// An error from reading an imported file.
 enum ImportReadError {
-    /// There is none.
     Missing,
-    /// It is a directory.
     Directory,
-    /// It is a device or a pipe, which could block.
+    /// The path is a device or a pipe, which could block.
     NotRegular,
-    /// It is longer than [`MAX_FILE_LENGTH`].
+    /// The file is larger than [`MAX_FILE_LENGTH`].
     TooLarge,
-    /// The system says no.
     Io(io::Error),
 }
 
-/// Reads a file.
 fn read_text(path: &Path) -> Result<String, ImportReadError> {
     let bytes = file::read(path, MAX_FILE_LENGTH).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => ImportReadError::Missing,
@@ -222,8 +218,8 @@ fn read_text(path: &Path) -> Result<String, ImportReadError> {
     Ok(decode_config_text(bytes))
 }
 
-/// The files that match a pattern below a directory, sorted. Directories that
-/// match are left out: a mounted `ConfigMap` has `..data` beside its files.
+/// Returns the sorted files that match a glob pattern relative to `directory`. Directories are
+/// skipped, because a mounted `ConfigMap` has `..data` next to its files.
 fn glob_files(directory: &Path, pattern: &str) -> Vec<PathBuf> {
     let options = glob::MatchOptions {
         case_sensitive: true,
@@ -254,11 +250,12 @@ fn glob_files(directory: &Path, pattern: &str) -> Vec<PathBuf> {
 /// the working directory.
 const STDIN_NAMES: [&str; 3] = ["/dev/stdin", "stdin", "-"];
 
-/// So many snippets may be imported, CoreDNS's number.
+/// The maximum number of snippet imports, as in CoreDNS.
 const MAX_SNIPPET_IMPORTS: usize = 10_000;
 
-/// So many files may be imported, CoreDNS's number.
+/// The maximum number of file imports, as in CoreDNS.
 const MAX_FILE_IMPORTS: usize = 100_000;
 
-/// So long may an imported file be: a block list inlined into `hosts` is.
+/// The maximum size of an imported file in bytes, large enough for a blocklist inlined into
+/// `hosts`.
 const MAX_FILE_LENGTH: u64 = 64 * 1024 * 1024;

@@ -1,37 +1,31 @@
-//! The words of a configuration in order, across imports.
+//! The token stream of a configuration, across imports.
 //!
-//! An import pushes the words of a snippet or a file on top of what is being
-//! read. The border between two sources always counts as a new line, so that
-//! what is imported never runs into what stands around it.
+//! An import pushes the tokens of a snippet or file on top of the current input. The boundary
+//! between two sources always acts as a line break, so imported text never merges with the
+//! surrounding lines.
 
 use std::sync::Arc;
 
 use crate::token::Token;
 
-/// Words still to be read, innermost import last.
+/// A stack of token sources, with the innermost import on top.
 #[derive(Debug)]
 pub(super) struct TokenStream {
-    /// Every source that is being read.
     frames: Vec<TokenCursor>,
-    /// Whether a border was crossed since the last word.
+    /// Whether a source boundary was crossed since the last token.
     crossed: bool,
-    /// The last word taken.
+    /// The last token consumed.
     last: Option<Token>,
 }
 
-/// One source and how far it has been read.
+/// The tokens of one file or snippet, with a read position.
 #[derive(Debug)]
 struct TokenCursor {
-    /// Its words.
     tokens: Arc<[Token]>,
-    /// The next one.
     next: usize,
 }
 
-// === impl Stream ===
-
 impl TokenStream {
-    /// Begins with the words of the main file.
     pub(super) fn new(tokens: Vec<Token>) -> Self {
         let frames = vec![TokenCursor {
             tokens: Arc::from(tokens),
@@ -44,20 +38,19 @@ impl TokenStream {
         }
     }
 
-    /// Reads these words before what is left.
+    /// Inserts tokens in front of the remaining input.
     pub(super) fn push(&mut self, tokens: Arc<[Token]>) {
         self.frames.push(TokenCursor { tokens, next: 0 });
         self.crossed = true;
     }
 
-    /// The next word.
     pub(super) fn peek(&mut self) -> Option<&Token> {
         self.pop_exhausted();
         let frame = self.frames.last()?;
         frame.tokens.get(frame.next)
     }
 
-    /// Whether the next word is on the line of the last one.
+    /// Returns whether the next token is on the same line as the last one.
     pub(super) fn continues_line(&mut self) -> bool {
         self.pop_exhausted();
         let crossed = self.crossed;
@@ -65,7 +58,6 @@ impl TokenStream {
             .is_some_and(|token| !crossed && !token.first_on_line)
     }
 
-    /// Takes the next word.
     pub(super) fn take(&mut self) -> Option<Token> {
         self.pop_exhausted();
         let frame = self.frames.last_mut()?;
@@ -76,7 +68,7 @@ impl TokenStream {
         Some(token)
     }
 
-    /// Takes the next word if it is on the line of the last one.
+    /// Consumes the next token if it is on the same line as the last one.
     pub(super) fn take_on_line(&mut self) -> Option<Token> {
         if self.continues_line() {
             self.take()
@@ -85,17 +77,15 @@ impl TokenStream {
         }
     }
 
-    /// The last word taken.
     pub(super) fn last(&self) -> Option<&Token> {
         self.last.as_ref()
     }
 
-    /// Gives up on everything that is left.
     pub(super) fn abandon(&mut self) {
         self.frames.clear();
     }
 
-    /// Drops the sources that are read to the end.
+    /// Pops the sources that are exhausted.
     fn pop_exhausted(&mut self) {
         while self
             .frames

@@ -1,8 +1,8 @@
-//! Tests of the structure alone; names of directives do not matter here.
+//! Tests of the block structure. Directive names are arbitrary here.
 
 use super::*;
 
-/// A block as one line: `keys{name args[block lines];…}`.
+/// Parses `text` and formats each block as `keys{name args[block lines];…}`.
 fn parse_and_format(text: &str) -> Result<Vec<String>, String> {
     let env = |name: &str| match name {
         "KEYS" => Some("a b".to_owned()),
@@ -17,7 +17,6 @@ fn parse_and_format(text: &str) -> Result<Vec<String>, String> {
     }
 }
 
-/// Words with spaces between them.
 fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
     tokens
         .into_iter()
@@ -26,7 +25,6 @@ fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
         .join(" ")
 }
 
-/// A block as one line.
 fn format_block(block: &RawBlock) -> String {
     let directives: Vec<String> = block
         .directives
@@ -241,7 +239,6 @@ fn exponentially_growing_imports_hit_the_limit() {
     assert!(errors.contains("maximum snippet import depth"), "{errors}");
 }
 
-/// Checks that a text has errors with these fragments.
 fn assert_errors_contain(text: &str, fragments: &[&str]) {
     let errors = parse_and_format(text).expect_err(text);
     for fragment in fragments {

@@ -1,11 +1,11 @@
-//! Predicts which stages of a block are reached by queries.
+//! Predicts which stages of a server block queries can reach.
 //!
-//! The prediction uses samples: every zone that is mentioned anywhere in the block. A zone and the
-//! names just below it are within the same zones, so no other names need to be looked at. Where
-//! the configuration leaves doubt, a stage counts as reached.
+//! The prediction uses sample names: every zone that is mentioned anywhere in the block. A zone and
+//! the names just below it lie within the same zones, so no other names need to be tested. If the
+//! configuration is inconclusive, a stage is considered reachable.
 //!
-//! Trying each sample on each stage is quadratic. In a large block, only `forward` directives are
-//! judged, each by one look-up of the zones above it.
+//! Testing each sample against each stage is quadratic. In a large block, only `forward` directives
+//! are checked, each with one lookup of its ancestor zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,48 +20,44 @@ use crate::directive::{DirectiveOccurrence, ServerBlock};
 use crate::position::{Located, SourcePosition};
 use crate::zone::{ancestors, list};
 
-/// A block with more names and directives than this is large.
+/// The number of zones and directives above which a block is too large for sampling.
 const MAX_SAMPLED: usize = 500;
 
-/// The parts of a block that decide how far a query gets.
+/// A model of how far queries get through the stages of a server block.
 pub(super) struct ReachabilityModel<'a> {
     block: &'a ServerBlock,
-    /// The stages that know names themselves, in order.
+    /// The stages that answer from local data, in order.
     pub(super) locals: Vec<LocalStage<'a>>,
     /// The names to try. Queries for each of them can arrive at the block's first stage.
     samples: BTreeSet<Name>,
-    /// In a large block, the index of the first `forward` of each zone that keeps all its names.
+    /// Set only for a large block: for each zone, the index of the first `forward` that never
+    /// passes a query on.
     large: Option<BTreeMap<&'a Name, usize>>,
 }
 
-/// A stage that knows names itself.
+/// A stage that answers from local data, such as `hosts` or `file`.
 pub(super) struct LocalStage<'a> {
-    /// The directive.
     name: &'static str,
-    /// Where it is written.
     position: &'a SourcePosition,
-    /// The zones it is in charge of.
+    /// The zones that the stage is responsible for.
     zones: &'a [Name],
-    /// Which unknown names go on.
+    /// The zones in which unknown names fall through.
     fallthrough: Option<&'a Fallthrough>,
-    /// Which names go on all the same.
+    /// The queries that continue even without `fallthrough`.
     passes: ImplicitFallthrough,
 }
 
-/// Which names go past a local stage whatever its `fallthrough` says.
+/// The queries that continue past a local stage regardless of its `fallthrough` setting.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ImplicitFallthrough {
-    /// None.
     Nothing,
-    /// Unknown addresses (PTR).
+    /// PTR queries for unknown addresses.
     Reverse,
-    /// Names that a zone leads to: by an alias, or below a delegation.
+    /// Queries that follow a CNAME or a delegation out of a zone.
     Chase,
-    /// Those in none of the zones it has now.
+    /// Queries for names outside the zones that are currently loaded.
     OutsideLoadedZones,
 }
-
-// === impl Route ===
 
 impl<'a> ReachabilityModel<'a> {
     /// Collects the local stages and the samples of a block. `everywhere` is the root zone.
@@ -69,7 +65,7 @@ impl<'a> ReachabilityModel<'a> {
         let locals = local_stages(block, everywhere);
         let size = block.mentioned_zones().count() + block.rewrite.len() + locals.len();
         if size > MAX_SAMPLED {
-            // Of equal keys the last one stays.
+            // Iterate in reverse, because the last of equal keys wins.
             let forwards = block.forward.iter().enumerate().rev();
             let keepers =
                 forwards.filter(|(_, it)| it.except.is_empty() && !may_try_next_forward(it));
@@ -107,11 +103,11 @@ impl<'a> ReachabilityModel<'a> {
         }
     }
 
-    /// Judges a stage that knows names itself.
+    /// Determines whether queries can reach a local stage.
     pub(super) fn check_local(&self, local: &LocalStage<'_>) -> StageInfo {
         let stage = reached(local.name, local.position, local.describe(&self.samples));
-        // Sources also feed zones, publishers, other members and aliases, so they can be useful
-        // although no query arrives for their names. Only the directives of zones are judged.
+        // Sources also feed zones, publishers, other members and CNAME targets, so they can be
+        // useful even if no query for their names arrives. Only zone directives are checked.
         if !local.is_zone() || self.large.is_some() {
             return stage;
         }
@@ -122,7 +118,8 @@ impl<'a> ReachabilityModel<'a> {
         self.check_arrival(stage, &|name| local.covers(name))
     }
 
-    /// Judges a stage behind the local ones, which handles the names that `takes` selects.
+    /// Determines whether queries can reach a stage that runs after the local ones and handles the
+    /// names selected by `handles`.
     pub(super) fn check_stage(
         &self,
         name: &'static str,
@@ -187,7 +184,7 @@ impl<'a> ReachabilityModel<'a> {
         never_reached(stage, held, remedy)
     }
 
-    /// Judges a `forward`, given those before it.
+    /// Determines whether queries can reach a `forward`, given the `earlier` ones.
     pub(super) fn check_forward(
         &self,
         forward: &Located<ForwardStanza>,
@@ -232,7 +229,7 @@ impl<'a> ReachabilityModel<'a> {
         stage
     }
 
-    /// Judges a stage behind the upstreams.
+    /// Determines whether queries can reach a stage that runs after all `forward` directives.
     pub(super) fn check_last(&self, found: &DirectiveOccurrence<'_>) -> StageInfo {
         let forwards = &self.block.forward;
         let is_left = |name: &Name| !forwards.iter().any(|forward| forward.covers(name));
@@ -320,15 +317,14 @@ impl<'a> ReachabilityModel<'a> {
     }
 }
 
-// === impl LocalStage ===
-
 impl LocalStage<'_> {
-    /// Whether this stage is in charge of a name.
+    /// Returns whether this stage is responsible for a name.
     fn covers(&self, name: &Name) -> bool {
         self.depth(name).is_some()
     }
 
-    /// Returns the number of labels of its closest zone that contains a name.
+    /// Returns the label count of the stage's closest zone that contains `name`, or `None` if there
+    /// is none.
     fn depth(&self, name: &Name) -> Option<usize> {
         let zones = self.zones.iter().filter(|zone| name.is_within(zone));
         zones.map(Name::label_count).max()
@@ -339,14 +335,14 @@ impl LocalStage<'_> {
         matches!(self.name, "file" | "secondary" | "zone")
     }
 
-    /// Whether an unknown name goes past this stage.
+    /// Returns whether a query for `name` continues past this stage if the name is unknown.
     fn passes(&self, name: &Name) -> bool {
         self.passes == ImplicitFallthrough::OutsideLoadedZones
             || !self.covers(name)
             || self.fallthrough.is_some_and(|fall| fall.covers(name))
     }
 
-    /// What becomes of unknown names, by samples of those that come here.
+    /// Describes what the stage does with unknown names, given the sample names that reach it.
     fn describe(&self, samples: &BTreeSet<Name>) -> String {
         match self.fallthrough {
             None if self.name == "pool" => {

@@ -1,4 +1,4 @@
-//! Finds the names that a server block loses to other blocks on its listeners.
+//! Finds the zones of a server block that are shadowed by other blocks on the same listeners.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,13 +36,10 @@ pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {
 /// The schemes and ports of each zone of a block.
 type ListenersByZone<'a> = BTreeMap<&'a Name, BTreeSet<(Scheme, u16)>>;
 
-/// Blocks with their indexes.
 type IndexedBlocks<'a> = Vec<(usize, &'a Located<ServerBlock>)>;
 
 /// The blocks without view conditions, by zone and then by scheme and port.
 struct BlockRoutingTable<'a>(BTreeMap<&'a Name, BTreeMap<(Scheme, u16), IndexedBlocks<'a>>>);
-
-// === impl Routes ===
 
 impl<'a> BlockRoutingTable<'a> {
     fn new(blocks: &'a [Located<ServerBlock>]) -> Self {
@@ -94,8 +91,6 @@ impl<'a> BlockRoutingTable<'a> {
         winner
     }
 }
-
-// === impl ServerBlock ===
 
 impl ServerBlock {
     /// Returns the zones of the block for which it gets no queries, each with the position of its

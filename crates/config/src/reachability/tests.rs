@@ -1,4 +1,4 @@
-//! Tests of the order and the reach of stages.
+//! Tests of stage order and reachability.
 
 use super::*;
 use crate::catalog::directive_names;
@@ -7,7 +7,6 @@ use crate::load::LoadOptions;
 use crate::load::LoadedConfig;
 use crate::load::load_corefile;
 
-/// A configuration.
 fn load(text: &str) -> LoadedConfig {
     let env = |_: &str| None;
     let options = LoadOptions {
@@ -17,7 +16,7 @@ fn load(text: &str) -> LoadedConfig {
     load_corefile("Corefile", text, &options).expect(text)
 }
 
-/// The stages of the first block: name, and `-` before one never reached.
+/// Returns the stage names of the first block, with `-` before each unreachable one.
 fn stages(text: &str) -> Vec<String> {
     let loaded = load(text);
     let block = loaded.config.blocks.first().expect("a block");
@@ -33,7 +32,7 @@ fn stages(text: &str) -> Vec<String> {
 
 #[test]
 fn a_block_answers_if_one_of_its_stages_does() {
-    // These stand beside names to publish, or zones to sign.
+    // `publish` and `dnssec` are invalid without names to publish or zones to sign.
     let alone = directive_names().into_iter();
     for name in alone.filter(|name| !matches!(*name, "publish" | "dnssec")) {
         let arguments = match name {
@@ -139,13 +138,13 @@ fn unreachable_stages_are_marked() {
              forward . 192.0.2.1\n }",
             &["docker-cluster", "traefik-externals", "-forward"],
         ),
-        // Only names within example.org go on.
+        // Only names within example.org fall through.
         (
             ". { docker-cluster { fallthrough example.org }\n forward example.net 192.0.2.1\n \
              forward a.example.org 192.0.2.1\n }",
             &["docker-cluster", "-forward", "forward"],
         ),
-        // The first forward takes everything.
+        // The first forward handles every name.
         (
             ". { forward . 192.0.2.1\n forward example.org 192.0.2.2\n whoami\n }",
             &["forward", "-forward", "-whoami"],
@@ -167,7 +166,7 @@ fn unreachable_stages_are_marked() {
             ". { forward . 192.0.2.1 { except example.org }\n whoami\n }",
             &["forward", "whoami"],
         ),
-        // A zone elsewhere.
+        // A zone outside the block.
         (
             "example.org { forward example.net 192.0.2.1\n }",
             &["-forward"],
@@ -176,7 +175,7 @@ fn unreachable_stages_are_marked() {
             "example.org { forward a.example.org 192.0.2.1\n }",
             &["forward"],
         ),
-        // hosts is in charge of its zones only.
+        // hosts is responsible only for its zones.
         (
             ". { hosts /dev/null example.org\n forward . 192.0.2.1\n }",
             &["hosts", "forward"],

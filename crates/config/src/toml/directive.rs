@@ -1,4 +1,5 @@
-//! A directive of a TOML file, written down as the words of a Corefile by its form.
+//! Translates a directive's TOML table to Corefile tokens, following the directive's declared
+//! syntax.
 
 use toml::de::DeTable;
 use toml::de::DeValue;
@@ -16,17 +17,14 @@ use crate::token::Token;
 use crate::toml::source::TomlNode;
 use crate::toml::source::TomlSource;
 
-/// A directive that is being written.
+/// A builder that translates a TOML table into a Corefile directive.
 struct DirectiveBuilder<'d, 's, 'a> {
-    /// Its table.
     table: &'d DeTable<'d>,
-    /// The text its values come from.
     source: &'s mut TomlSource<'a>,
-    /// What has been written.
     directive: RawDirective,
 }
 
-/// Writes the directive of a table. `offset` is its place.
+/// Translates a TOML table into a directive. `offset` is the table's byte offset in the file.
 pub(super) fn translate<'d>(
     form: &'d DirectiveForm,
     table: &'d DeTable<'d>,
@@ -51,7 +49,7 @@ pub(super) fn translate<'d>(
     draft.directive
 }
 
-/// The keys of a directive's table. A dot leads into a table below.
+/// Returns the keys that are valid in a directive's table. A dot selects a nested table.
 fn keys(form: &DirectiveForm) -> Vec<String> {
     let mut keys: Vec<String> = form
         .arguments
@@ -62,7 +60,7 @@ fn keys(form: &DirectiveForm) -> Vec<String> {
     keys
 }
 
-/// The keys of a property.
+/// Returns the TOML keys of a property.
 pub(crate) fn property_keys(property: &PropertyForm) -> Vec<String> {
     let name = || property.name().replace('_', "-");
     match property.value {
@@ -75,7 +73,7 @@ pub(crate) fn property_keys(property: &PropertyForm) -> Vec<String> {
     }
 }
 
-/// Notes the keys of a table that are none of the known ones.
+/// Reports each key of `table` that is not in `known`.
 pub(super) fn check_keys(known: &[String], table: &DeTable<'_>, source: &mut TomlSource<'_>) {
     for (key, node) in table {
         let name = key.get_ref().as_ref();
@@ -97,7 +95,7 @@ pub(super) fn check_keys(known: &[String], table: &DeTable<'_>, source: &mut Tom
     }
 }
 
-/// What is to be said of a key that a table does not have.
+/// Formats the error for an unknown key, with a suggestion or the list of valid keys.
 fn unknown_key_message(name: &str, known: &[String]) -> String {
     let mut known: Vec<&str> = known
         .iter()
@@ -115,7 +113,7 @@ fn unknown_key_message(name: &str, known: &[String]) -> String {
     format!("unknown field `{name}`{suggestion}")
 }
 
-/// The value of a key. A dot leads into a table below.
+/// Looks up a key, where a dot selects a nested table.
 fn find<'t, 'i>(table: &'t DeTable<'i>, key: &str) -> Option<&'t TomlNode<'i>> {
     match key.split_once('.') {
         Some((first, rest)) => find(table.get(first)?.get_ref().as_table()?, rest),
@@ -123,10 +121,8 @@ fn find<'t, 'i>(table: &'t DeTable<'i>, key: &str) -> Option<&'t TomlNode<'i>> {
     }
 }
 
-// === impl Draft ===
-
 impl DirectiveBuilder<'_, '_, '_> {
-    /// Writes a property, if the table has it.
+    /// Appends a property to the directive if the table contains its key.
     fn property(&mut self, property: &PropertyForm) {
         let name = property.name();
         let mut choices = property.choices();
@@ -173,7 +169,8 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// The words of a property whose value is `true`, `false` or zones.
+    /// Returns the arguments of a property whose value is a boolean or zones, or `None` if it is
+    /// `false` or invalid.
     fn zones(&mut self, node: &TomlNode<'_>) -> Option<Vec<Token>> {
         match node.get_ref() {
             DeValue::Boolean(all) => all.then(Vec::new),
@@ -186,7 +183,8 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// The words of a property whose value is a table of them, or `true`.
+    /// Returns the arguments of a property whose value is a table or a boolean, or `None` if it is
+    /// `false` or invalid.
     fn table(&mut self, parts: &[ArgumentForm], node: &TomlNode<'_>) -> Option<Vec<Token>> {
         match node.get_ref() {
             DeValue::Boolean(yes) => yes.then(Vec::new),
@@ -203,7 +201,7 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// Writes a property for each table of an array.
+    /// Appends one property for each table of an array.
     fn tables(&mut self, name: &str, parts: &[ArgumentForm], node: &TomlNode<'_>) {
         let Some(nodes) = node.get_ref().as_array() else {
             return self.source.report_type_error(node, "an array of tables");
@@ -215,7 +213,7 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// Writes a line for each string, of the words in it.
+    /// Appends one property line for each string, split into tokens.
     fn lines(&mut self, node: &TomlNode<'_>) {
         for token in self.source.token_list(node) {
             let words = self.source.split(&token);
@@ -224,8 +222,8 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// The words of parts that have keys of their own: where a later one is given,
-    /// those before it take what stands for them.
+    /// Returns the tokens for arguments that have their own keys. An absent argument that precedes
+    /// a present one is replaced by its fallback.
     fn parts(&mut self, parts: &[ArgumentForm], table: &DeTable<'_>, offset: usize) -> Vec<Token> {
         let given = parts
             .iter()
@@ -261,7 +259,7 @@ impl DirectiveBuilder<'_, '_, '_> {
         words
     }
 
-    /// The words of a part that is given.
+    /// Returns the tokens for an argument whose key is present.
     fn part(&mut self, part: &ArgumentForm, node: &TomlNode<'_>) -> Vec<Token> {
         let offset = node.span().start;
         let own = part.key.replace('-', "_");
@@ -281,7 +279,7 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// Says that the part after a missing one is taken for it.
+    /// Warns that the argument after an absent one will be used in its place.
     fn warn_missing_argument(
         &mut self,
         part: &ArgumentForm,
@@ -297,7 +295,7 @@ impl DirectiveBuilder<'_, '_, '_> {
         self.source.warn(offset, message);
     }
 
-    /// Writes a property.
+    /// Appends a property line to the directive.
     fn line(&mut self, name: &str, offset: usize, arguments: Vec<Token>) {
         let name = Token {
             text: name.to_owned(),

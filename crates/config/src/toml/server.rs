@@ -1,4 +1,4 @@
-//! The servers of a TOML file, written down as server blocks of a Corefile.
+//! Translates the `[[server]]` tables of a TOML file to Corefile server blocks.
 
 use toml::Spanned;
 use toml::de::DeTable;
@@ -17,7 +17,7 @@ use crate::toml::source::TomlNode;
 use crate::toml::source::TomlSource;
 use crate::zone::ZoneSpec;
 
-/// Writes a server down. There is none without zones.
+/// Translates one `[[server]]` table. Returns `None` if it is not a table or has no `zones` key.
 pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<RawBlock> {
     let Some(server) = node.get_ref().as_table() else {
         source.report_type_error(node, "a table");
@@ -45,7 +45,8 @@ pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<
     })
 }
 
-/// Writes each occurrence of a directive down that the key at an octet has.
+/// Translates the value of a directive's key into zero or more directives. `at` is the key's byte
+/// offset.
 pub(super) fn occurrences(
     form: &DirectiveForm,
     node: &TomlNode<'_>,
@@ -92,7 +93,7 @@ pub(super) fn occurrences(
     }
 }
 
-/// Writes a directive down whose value is a table.
+/// Translates a directive whose value is a table.
 fn occurrences_of_table(
     form: &DirectiveForm,
     node: &TomlNode<'_>,
@@ -105,7 +106,7 @@ fn occurrences_of_table(
         .collect()
 }
 
-/// Writes a directive down whose arguments stand in a list of the server.
+/// Translates a directive whose arguments are a list directly in the server table.
 fn arguments(
     form: &DirectiveForm,
     server: &DeTable<'_>,
@@ -117,7 +118,7 @@ fn arguments(
         Some(rest) => Some(rest.strip_prefix('-')?.to_owned()),
         None => None,
     };
-    // In a table of its own, its keys are those of any other directive.
+    // Collect its keys in a separate table, so that it is translated like any other directive.
     let table: DeTable<'_> = server
         .iter()
         .filter_map(|(key, node)| {
@@ -134,7 +135,7 @@ fn arguments(
     ))
 }
 
-/// The directive that a line is.
+/// Builds a directive from a string that contains its arguments.
 fn directive_from_line(
     form: &DirectiveForm,
     line: &Token,
@@ -150,7 +151,7 @@ fn directive_from_line(
     }
 }
 
-/// The zones of a server as the keys of a block.
+/// Translates a server's `zones` and `port` to server block keys.
 fn zones(server: &DeTable<'_>, source: &mut TomlSource<'_>) -> Option<Vec<Token>> {
     let port = server
         .get("port")

@@ -1,5 +1,4 @@
-//! Tables of a TOML file that stand in the wrong place or have another form than they
-//! should, with what to write.
+//! Error messages with hints for TOML tables that are misplaced or have the wrong shape.
 
 use toml::de::DeValue;
 
@@ -13,7 +12,7 @@ use crate::form::TomlValueKind;
 use crate::toml::source::TomlNode;
 use crate::toml::source::TomlSource;
 
-/// Says how a directive is written that is a table.
+/// Reports a directive that should be a table, with the correct syntax.
 pub(super) fn explain_table(
     form: &DirectiveForm,
     node: &TomlNode<'_>,
@@ -31,7 +30,7 @@ pub(super) fn explain_table(
     }
 }
 
-/// Says how a directive is written that may be repeated.
+/// Reports a repeatable directive that should be an array of tables, with the correct syntax.
 pub(super) fn explain_tables(
     form: &DirectiveForm,
     node: &TomlNode<'_>,
@@ -64,7 +63,7 @@ pub(super) fn explain_tables(
     source.error(at, message);
 }
 
-/// Says where a key belongs that stands outside of any server.
+/// Reports an invalid top-level key, and where it belongs if it is a server key.
 pub(super) fn explain_key(name: &str, node: &TomlNode<'_>, at: usize, source: &mut TomlSource<'_>) {
     let is_table = node.get_ref().is_table() || node.get_ref().is_array();
     let message = if !keys().iter().any(|key| key == name) {
@@ -81,7 +80,7 @@ pub(super) fn explain_key(name: &str, node: &TomlNode<'_>, at: usize, source: &m
     source.error(at, message);
 }
 
-/// The keys that a server may have.
+/// Returns the keys that are valid in a `[[server]]` table.
 pub(super) fn keys() -> Vec<String> {
     let mut keys = vec!["zones".to_owned(), "port".to_owned()];
     for form in FORMS.iter().filter(|form| form.shape != TomlShape::Process) {
@@ -94,7 +93,7 @@ pub(super) fn keys() -> Vec<String> {
     keys
 }
 
-/// The key of a directive that a list without a key probably is.
+/// Returns the key of a directive that a bare list was probably meant for.
 fn likely_list_key(form: &DirectiveForm) -> Option<&'static str> {
     let lines = form.properties.iter();
     let lines = lines.filter(|property| matches!(property.value, TomlValueKind::Lines));
@@ -106,7 +105,7 @@ fn likely_list_key(form: &DirectiveForm) -> Option<&'static str> {
         .next()
 }
 
-/// Whether a directive can stand alone.
+/// Returns whether a directive is valid without arguments or properties.
 fn is_valid_when_empty(form: &DirectiveForm) -> bool {
     let is_optional = |word: &str| word.starts_with('[');
     let is_line = |value| matches!(value, TomlValueKind::Lines | TomlValueKind::None);
@@ -114,7 +113,7 @@ fn is_valid_when_empty(form: &DirectiveForm) -> bool {
         && !form.properties.iter().any(|p| is_line(p.value))
 }
 
-/// Whether the key at an octet stands in the heading of a table.
+/// Returns whether the key at byte offset `at` is part of a table header.
 fn is_heading(source: &TomlSource<'_>, at: usize) -> bool {
     source.line_before(at).trim_start().starts_with('[')
 }

@@ -1,4 +1,4 @@
-//! The text of a TOML file: words of a Corefile, with the places where they stand.
+//! Converts the values of a TOML file to Corefile tokens with source positions.
 
 use std::sync::Arc;
 
@@ -16,32 +16,25 @@ use crate::token::Token;
 
 const STRIDE: usize = 128;
 
-/// A value, and where it stands.
+/// A TOML value with its span in the file.
 pub(super) type TomlNode<'t> = Spanned<DeValue<'t>>;
 
-/// The text that is read.
+/// The text of a TOML file, with what is needed to turn its values into tokens and report errors.
 pub(super) struct TomlSource<'a> {
-    /// Its name.
     file: Arc<str>,
-    /// The text.
     text: &'a str,
-    /// Where each line begins, in octets.
+    /// The byte offset at which each line starts.
     line_starts: Vec<usize>,
     /// The number of characters before each multiple of [`STRIDE`] bytes. A whole array may be on
     /// one line, so columns cannot be counted from its start.
     characters: Vec<usize>,
-    /// What becomes of references to the environment.
+    /// Whether environment variable references are expanded.
     references: EnvExpansion,
-    /// The environment.
     env: Env<'a>,
-    /// Takes what is wrong.
     sink: &'a mut Diagnostics,
 }
 
-// === impl Source ===
-
 impl<'a> TomlSource<'a> {
-    /// Prepares a text.
     pub(super) fn new(
         file: &Arc<str>,
         text: &'a str,
@@ -67,24 +60,24 @@ impl<'a> TomlSource<'a> {
         }
     }
 
-    /// Notes a mistake at an octet.
+    /// Reports an error at a byte offset.
     pub(super) fn error(&mut self, offset: usize, message: impl Into<String>) {
         let position = self.position(offset);
         self.sink.error(ConfigError::parsing(&position, message));
     }
 
-    /// Counts bytes that are added to a word. Returns whether reading may go on.
+    /// Charges bytes added to a token to the size budget. Returns whether parsing may continue.
     pub(super) fn count_bytes(&mut self, bytes: usize, word: &Token) -> bool {
         self.sink.count_words(0, bytes, &word.position)
     }
 
-    /// Notes a doubt at an octet.
+    /// Reports a warning at a byte offset.
     pub(super) fn warn(&mut self, offset: usize, message: String) {
         let position = self.position(offset);
         self.sink.warn(&position, message);
     }
 
-    /// Notes that a value is none of those that its key may have.
+    /// Reports that a value has the wrong type.
     pub(super) fn report_type_error(&mut self, node: &TomlNode<'_>, expected: &str) {
         let found = match node.get_ref() {
             DeValue::String(text) => format!("string {text:?}"),
@@ -99,7 +92,7 @@ impl<'a> TomlSource<'a> {
         self.error(node.span().start, message);
     }
 
-    /// The place of an octet.
+    /// Converts a byte offset to a line and column.
     pub(super) fn position(&self, offset: usize) -> SourcePosition {
         let line = self
             .line_starts
@@ -123,7 +116,7 @@ impl<'a> TomlSource<'a> {
         counted.unwrap_or_default() + rest.map_or(0, count_characters)
     }
 
-    /// The text before an octet, on its line.
+    /// Returns the text between the start of the line and a byte offset.
     pub(super) fn line_before(&self, offset: usize) -> &'a str {
         let lines = self.line_starts.partition_point(|start| *start <= offset);
         let start = self.line_starts.get(lines.saturating_sub(1)).copied();
@@ -131,7 +124,7 @@ impl<'a> TomlSource<'a> {
         before.unwrap_or_default()
     }
 
-    /// A value as it is written, if it is on one line.
+    /// Returns the source text of a value, or `[...]` if it spans several lines.
     pub(super) fn source_text(&self, node: &TomlNode<'_>) -> &'a str {
         let written = self.text.get(node.span()).unwrap_or_default();
         if written.contains('\n') {
@@ -141,8 +134,8 @@ impl<'a> TomlSource<'a> {
         }
     }
 
-    /// A word at an octet. References to the environment are replaced; a string is
-    /// always one word.
+    /// Creates a token at a byte offset. Environment variable references are expanded if enabled,
+    /// but the result is always a single token.
     pub(super) fn word(&mut self, text: &str, offset: usize) -> Token {
         let token = Token {
             text: text.to_owned(),
@@ -162,24 +155,25 @@ impl<'a> TomlSource<'a> {
             .unwrap_or(empty)
     }
 
-    /// The words of a string, all at its place.
+    /// Splits a string into tokens that all have its position.
     pub(super) fn split(&self, token: &Token) -> Vec<Token> {
         let words = split_words(&token.text).into_iter();
         let split = words.map(|(text, literal)| Token {
-            // As in a Corefile, a value may be several words here.
+            // As in a Corefile, a variable may expand to several tokens here.
             literal: literal || self.references == EnvExpansion::Replaced,
             ..token.with_text(text)
         });
         split.collect()
     }
 
-    /// What a word says with its references replaced.
+    /// Returns a token's text with environment variable references expanded.
     pub(super) fn replaced(&self, token: &Token) -> String {
         let words = expand_all(vec![token.clone()], self.env, &mut Diagnostics::default());
         words.into_iter().map(|word| word.text).collect()
     }
 
-    /// A string or a whole number as a word.
+    /// Converts a string or integer to a token. Reports an error and returns `None` for other
+    /// types.
     pub(super) fn scalar_token(&mut self, node: &TomlNode<'_>) -> Option<Token> {
         let text = scalar_text(node);
         if text.is_none() {
@@ -188,7 +182,7 @@ impl<'a> TomlSource<'a> {
         Some(self.word(&text?, node.span().start))
     }
 
-    /// A string, a whole number or an array of them as words.
+    /// Converts a string, an integer or an array of them to tokens.
     pub(super) fn token_list(&mut self, node: &TomlNode<'_>) -> Vec<Token> {
         match node.get_ref() {
             DeValue::Array(nodes) => nodes
@@ -203,7 +197,7 @@ impl<'a> TomlSource<'a> {
         }
     }
 
-    /// A yes or no.
+    /// Returns a boolean value. Reports an error and returns `None` for other types.
     pub(super) fn flag(&mut self, node: &TomlNode<'_>) -> Option<bool> {
         let flag = node.get_ref().as_bool();
         if flag.is_none() {
@@ -218,8 +212,8 @@ fn count_characters(bytes: &[u8]) -> usize {
     bytes.iter().filter(|byte| **byte & 0xc0 != 0x80).count()
 }
 
-/// The words of a line, and whether they are quoted: those between double quotes are one word,
-/// as in a Corefile, and so is a reference whose default has spaces.
+/// Splits a line into words, each with whether it was quoted. As in a Corefile, text in double
+/// quotes is one word, and so is a variable reference whose default contains spaces.
 fn split_words(line: &str) -> Vec<(String, bool)> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
@@ -250,7 +244,7 @@ fn split_words(line: &str) -> Vec<(String, bool)> {
     words
 }
 
-/// The text of a string or a whole number.
+/// Returns the text of a string or integer, or `None` for other types.
 fn scalar_text(node: &TomlNode<'_>) -> Option<String> {
     match node.get_ref() {
         DeValue::String(text) => Some(text.clone().into_owned()),
@@ -259,7 +253,7 @@ fn scalar_text(node: &TomlNode<'_>) -> Option<String> {
     }
 }
 
-/// A whole number in decimal, however it is written.
+/// Formats a TOML integer of any radix in decimal.
 fn decimal(number: &DeInteger<'_>) -> Option<String> {
     let number = i64::from_str_radix(number.as_str(), number.radix()).ok()?;
     Some(number.to_string())

@@ -1,4 +1,4 @@
-//! Whether what a block signs can be validated.
+//! Checks that the responses signed by a server block can be validated.
 
 use portolan_proto::Name;
 
@@ -6,16 +6,14 @@ use crate::diagnostic::ConfigError;
 use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 
-// === impl ServerBlock ===
-
 impl ServerBlock {
-    /// Whether the block serves a zone with this apex, or would if `auto` found its file.
+    /// Returns whether the block serves a zone with this apex, or would if `auto` found its file.
     pub fn may_have_zone(&self, apex: &Name) -> bool {
         let mut found = self.auto.iter().flat_map(|auto| &auto.zones);
         self.configured_zones().any(|zone| zone == apex) || found.any(|zone| apex.is_within(zone))
     }
 
-    /// The zones that `file`, `auto`, `secondary`, `zone` and `k8s_gateway` name.
+    /// Returns the zones configured by `file`, `auto`, `secondary`, `zone` and `k8s_gateway`.
     fn configured_zones(&self) -> impl Iterator<Item = &Name> {
         let files = self.file.iter().map(|it| &it.zones);
         let found = self.auto.iter().map(|it| &it.zones);
@@ -30,7 +28,7 @@ impl ServerBlock {
     }
 }
 
-/// Refuses what would give answers that no validator believes.
+/// Reports configurations whose responses would fail DNSSEC validation.
 pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     let Some(dnssec) = &block.dnssec else {
         return;

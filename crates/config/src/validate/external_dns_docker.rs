@@ -9,12 +9,12 @@ use crate::duration::SignedDuration;
 use crate::environment::Env;
 use crate::position::Located;
 
-/// The settings of the process that the variables give.
+/// Process-wide settings from the environment variables of external-dns-docker.
 #[derive(Default)]
 pub(crate) struct ProcessSettings {
     /// The least severe level that is logged.
     pub(crate) log_level: Option<ReportLevel>,
-    /// How long a graceful stop may take.
+    /// The time allowed for a graceful shutdown.
     pub(crate) shutdown_timeout: Option<Duration>,
 }
 

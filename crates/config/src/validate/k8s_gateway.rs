@@ -1,4 +1,4 @@
-//! Whether the names of a `k8s_gateway` and the publishers of its block fit together.
+//! Checks that `k8s_gateway` directives are consistent with the publishers of their block.
 
 use portolan_proto::Name;
 

@@ -1,4 +1,4 @@
-//! Finds the settings of a listener that lose against those of an earlier block.
+//! Detects listener settings that are overridden by an earlier server block.
 
 use std::collections::BTreeMap;
 

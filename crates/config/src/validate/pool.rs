@@ -1,4 +1,4 @@
-//! The bound on all pools together.
+//! The limit on the total size of all pools.
 
 use portolan_target::MAX_HOST_ADDRESSES;
 
@@ -21,5 +21,4 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
     }
 }
 
-/// Most targets of all pools together.
 const MAX_TOTAL_TARGETS: usize = 10_000;

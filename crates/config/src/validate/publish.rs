@@ -1,4 +1,4 @@
-//! Publishers beside one another, and beside the sources of their blocks.
+//! Validates publishers against each other and against the sources of their server blocks.
 
 use portolan_proto::Name;
 
@@ -9,7 +9,8 @@ use crate::directive::publish;
 use crate::environment::Env;
 use crate::position::Located;
 
-/// Adds publishers that the environment asks for, unless the configuration has some.
+/// Adds the publishers configured by environment variables, unless the configuration already has
+/// one.
 pub(crate) fn add_from_environment(
     blocks: &mut [Located<ServerBlock>],
     env: Env<'_>,
@@ -26,8 +27,7 @@ pub(crate) fn add_from_environment(
     }
 }
 
-/// Checks what no publisher can tell by itself: that two do not undo each other's work, and
-/// that there is something to publish.
+/// Checks that no two publishers undo each other's changes, and that each has something to publish.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let all = || blocks.iter().flat_map(|block| &block.publish);
     for (index, publish) in all().enumerate() {

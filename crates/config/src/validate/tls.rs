@@ -1,4 +1,4 @@
-//! Whether keys and directives about encrypted listeners fit one another.
+//! Checks that the keys of encrypted listeners and their directives are consistent.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -13,7 +13,8 @@ use crate::key::Scheme;
 use crate::key::ServerBlockKey;
 use crate::position::Located;
 
-/// Checks that encrypted listeners have a certificate, and their directives a listener.
+/// Checks that every encrypted listener has a certificate, and that every `tls`, `https` and `quic`
+/// directive has a listener.
 pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     check_directives(blocks, sink);
     let mut listeners = BTreeMap::new();
@@ -34,7 +35,7 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     }
 }
 
-/// Doubts directives for a scheme that no key of their block has.
+/// Warns about directives for a scheme that their block does not listen on.
 fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mut used = BTreeSet::new();
     let mut unused = Vec::new();
@@ -69,7 +70,7 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
         let message = format!(
             "this block does not listen for {upper}: add '{name}://.' to the block's zones"
         );
-        // The line of a snippet may have its effect in another block.
+        // A line from a snippet may take effect in another block that imports it.
         match used.contains(position) {
             true => sink.warn(position, message),
             false => sink.warn_ignored(name, IgnoredExtent::Whole, position, message),
@@ -77,7 +78,7 @@ fn check_directives(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     }
 }
 
-/// Checks the listener of a key.
+/// Checks the `tls` directives of the blocks that share the listener of `key`.
 fn check_listener(key: &Located<ServerBlockKey>, blocks: &[&ServerBlock], sink: &mut Diagnostics) {
     let sharing = || blocks.iter();
     let Some((first, tls)) = sharing().find_map(|block| Some((block, block.tls.as_ref()?))) else {
@@ -96,7 +97,7 @@ fn check_listener(key: &Located<ServerBlockKey>, blocks: &[&ServerBlock], sink: 
                  there",
                 key.port, tls.position
             );
-            // To serve clients that a block wants to keep out is worse than not to start.
+            // Refusing to start is better than serving clients that a block wants to keep out.
             let has_own_clients = own.client_auth != ClientAuth::No
                 && (own.client_auth, &own.authorities) != (tls.client_auth, &tls.authorities);
             match has_own_clients {
@@ -112,7 +113,7 @@ fn check_listener(key: &Located<ServerBlockKey>, blocks: &[&ServerBlock], sink: 
     }
 }
 
-/// Whether two blocks name an address or interface alike, or none.
+/// Returns whether `one` has no `bind`, or both blocks bind the same address or interface.
 fn share_an_address(one: &ServerBlock, other: &ServerBlock) -> bool {
     let mut addresses = one.bind.iter().flat_map(|bind| &bind.addresses);
     one.bind.is_empty()

@@ -1,4 +1,4 @@
-//! Whether a block has zones to hand over.
+//! Checks that a server block with `transfer` has zones to transfer.
 
 use portolan_proto::Name;
 
@@ -6,7 +6,7 @@ use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::zone::list;
 
-/// Says which of a block's occurrences have no zone to hand over.
+/// Warns about each `transfer` directive that covers none of the block's zones.
 pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
     let files = block.file.iter().flat_map(|file| &file.zones);
     let synthesized = block.zone.iter();
@@ -19,7 +19,7 @@ pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {
         .collect();
     for transfer in &block.transfer {
         let is_within = |apex: &&Name| transfer.zones.iter().any(|zone| apex.is_within(zone));
-        // What a directory has is known when it is read.
+        // The zones of `auto` are unknown until its directory is scanned.
         if block.auto.is_empty() && !served.iter().any(is_within) {
             let message = format!(
                 "this block serves no zone within {}, so there is nothing to transfer: add 'zone' \

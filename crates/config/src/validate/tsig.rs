@@ -1,4 +1,4 @@
-//! Whether the keys of all blocks fit one another, and those who name them.
+//! Checks that TSIG keys are consistent across server blocks and that all key references resolve.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,14 @@ use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::position::Located;
 
-// === impl ServerBlock ===
-
 impl ServerBlock {
-    /// Whether a directive of the block names a key.
+    /// Returns whether any directive of the block refers to a TSIG key.
     pub fn references_tsig_keys(&self) -> bool {
         self.tsig_key_references().next().is_some()
     }
 
-    /// The keys that directives of the block name, each with its directive.
+    /// Returns the TSIG key names that the block refers to, each with the name of the referring
+    /// directive.
     fn tsig_key_references(&self) -> impl Iterator<Item = (&'static str, &Located<Name>)> {
         let to = self.transfer.iter().flat_map(|transfer| &transfer.to);
         let to = to.filter_map(|to| Some(("transfer", to.key.as_ref()?)));
@@ -28,7 +27,7 @@ impl ServerBlock {
     }
 }
 
-/// Checks that a key has one secret, and that those which directives name are there.
+/// Checks that each key name has only one secret, and that every referenced key is defined.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mut known: BTreeMap<&Name, &Located<TsigKey>> = BTreeMap::new();
     let directives = blocks.iter().filter_map(|block| block.tsig.as_ref());

@@ -1,10 +1,10 @@
-//! Whether a block uses a public address that nothing finds.
+//! Detects uses of the public address in a configuration without `wan-address`.
 
 use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::publish::PublishTarget;
 
-/// Warns of a block that uses the public address, where nothing finds it.
+/// Warns if a block uses the public address. Called only if no `wan-address` is configured.
 pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagnostics) {
     let pools = block
         .pool

@@ -1,9 +1,9 @@
-//! Whether the servers of a `zone` have addresses.
+//! Checks that the name servers of a `zone` directive have addresses.
 
 use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 
-/// Warns of servers that have no address, because nothing here tells that of this host.
+/// Warns about name servers without an address if no directive provides this host's address.
 pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
     if block.docker_cluster.is_some() {
         return;

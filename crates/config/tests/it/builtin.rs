@@ -1,4 +1,4 @@
-//! The built-in configuration, and the Corefiles in the wild.
+//! Tests of the built-in configuration and of real-world Corefiles.
 
 use portolan_config::BUILTIN_COREFILE;
 use portolan_config::LoadOptions;
@@ -8,7 +8,6 @@ use portolan_config::load_corefile;
 
 use crate::support::load;
 
-/// The Corefile that Joyride ships.
 const JOYRIDE: &str = "\
 .:54 {
     # Static hosts file for custom DNS entries

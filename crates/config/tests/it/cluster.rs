@@ -1,5 +1,5 @@
-//! The `cluster_…` properties of `docker-cluster`, their variables, and what
-//! several clusters do to one another.
+//! Tests of the `cluster_…` properties of `docker-cluster`, their environment variables, and
+//! conflicts between clusters.
 
 use std::time::Duration;
 
@@ -10,10 +10,11 @@ use portolan_config::ClusterSeed;
 use crate::support::load;
 use crate::support::load_with;
 
-/// A property, its variable if it has one, and what is wrong with a value.
+/// A test case: a property, its environment variable (empty if none), an invalid value and the
+/// expected error.
 type InvalidValueCase = (&'static str, &'static str, &'static str, &'static str);
 
-/// The cluster of a `docker-cluster` whose block has these lines.
+/// Loads a `docker-cluster` with these property lines and returns its cluster settings.
 fn cluster(lines: &str, variables: &[(&str, &str)]) -> Result<ClusterOptions, String> {
     let loaded = load_with(&corefile(lines), variables)?;
     let mut blocks = loaded.config.blocks.into_iter();
@@ -21,12 +22,12 @@ fn cluster(lines: &str, variables: &[(&str, &str)]) -> Result<ClusterOptions, St
     Ok(block.docker_cluster.expect("docker-cluster").value.cluster)
 }
 
-/// A Corefile with a `docker-cluster` at 2:2, whose lines begin at 3:1.
+/// Returns a Corefile with a `docker-cluster` at 2:2 whose properties start at 3:1.
 fn corefile(lines: &str) -> String {
     format!(". {{\n docker-cluster {{\n{lines}\n }}\n}}\n")
 }
 
-/// The warnings of a cluster that is enabled.
+/// Returns the warnings for an enabled cluster with these property lines.
 fn warnings(lines: &str, variables: &[(&str, &str)]) -> Vec<String> {
     let text = corefile(&format!("cluster_enabled true\n{lines}"));
     let loaded = load_with(&text, variables).unwrap_or_else(|errors| panic!("{lines}\n{errors}"));
@@ -46,7 +47,7 @@ fn a_cluster_has_defaults() {
     assert!(cluster.advertise.is_none() && cluster.secrets.is_empty());
 }
 
-/// Every property and its variable, with values that differ.
+/// Each property with a value, and its environment variable with a different value.
 const SETTINGS: [(&str, &str, &str, &str); 10] = [
     ("cluster_enabled", "true", "CLUSTER_ENABLED", "no"),
     ("cluster_port", "7000", "CLUSTER_PORT", "7001"),
@@ -148,7 +149,7 @@ fn repeated_list_properties_are_merged() {
     assert_eq!(cluster.allowed_zones.len(), 3);
 }
 
-/// Values that are refused, in the file and in the environment alike.
+/// Values that are rejected both in the file and in the environment.
 const REFUSED: &[InvalidValueCase] = &[
     ("cluster_port", "CLUSTER_PORT", "x", "x"),
     (
@@ -378,7 +379,7 @@ fn discovery_and_membership_need_different_ports() {
     }
 }
 
-/// Two blocks with a `docker-cluster` each, at 2:2 and 7:2.
+/// Returns a Corefile with two blocks that each contain a `docker-cluster`.
 fn two_blocks(first: &str, second: &str) -> String {
     let block =
         |lines: &str| format!(" docker-cluster {{\n cluster_enabled true\n {lines}\n }}\n}}\n");

@@ -1,4 +1,4 @@
-//! `console`: where the pages and the API are, and who may read them.
+//! Tests of the `console` directive: its listen address and access control.
 
 use portolan_config::AllowFrom;
 use portolan_config::ConsoleEndpoint;
@@ -9,7 +9,6 @@ use crate::support::assert_warned;
 use crate::support::config;
 use crate::support::in_root;
 
-/// The directive of a configuration.
 fn console(stanza: &str) -> ConsoleSettings {
     let console = config(&in_root(stanza)).console;
     console.expect("a console").value

@@ -1,4 +1,4 @@
-//! A configuration in its other form, and back.
+//! Round-trip tests of the conversion between Corefile and TOML.
 
 use std::fs;
 use std::path::Path;
@@ -24,14 +24,13 @@ fn env(name: &str) -> Option<String> {
     Some(value.to_owned())
 }
 
-/// What the loader is given.
 const OPTIONS: LoadOptions<'_> = LoadOptions {
     default_port: None,
     env: &env,
 };
 
-/// What a configuration says, wherever it says so: `reload` and `console` are for the process, and addresses
-/// may be listed by one `bind` or by several.
+/// Normalizes a configuration for comparison: moves the process-wide `reload` and `console` out of
+/// the blocks, and merges repeated `bind` directives and view conditions.
 fn normalize(config: ValidatedConfig) -> (Vec<ServerBlock>, impl PartialEq + std::fmt::Debug) {
     let blocks = config.blocks.into_iter().map(|block| {
         let mut block = block.value;
@@ -54,7 +53,8 @@ fn normalize(config: ValidatedConfig) -> (Vec<ServerBlock>, impl PartialEq + std
     (blocks.collect(), (config.reload, config.console))
 }
 
-/// Converts a Corefile that is valid to TOML and back: what it is in TOML.
+/// Asserts that a Corefile is equivalent after conversion to TOML and back. Returns the TOML, or
+/// `None` if the Corefile is invalid.
 pub(crate) fn round_trip(name: &str, corefile: &str) -> Option<String> {
     let meant = load_corefile(name, corefile, &OPTIONS).ok()?.config;
     let toml = corefile_to_toml(name, corefile, &OPTIONS)
@@ -71,7 +71,7 @@ pub(crate) fn round_trip(name: &str, corefile: &str) -> Option<String> {
     Some(toml)
 }
 
-/// All files below a directory of the repository.
+/// Lists all files under a directory of the repository, recursively.
 fn files_below(directory: &str) -> Vec<PathBuf> {
     // Tests run in the directory of their crate.
     let mut directories = vec![Path::new("../..").join(directory)];
@@ -88,7 +88,7 @@ fn files_below(directory: &str) -> Vec<PathBuf> {
     files
 }
 
-/// The texts between double quotes of a source file, as the compiler reads them.
+/// Extracts the unescaped string literals from Rust source code.
 fn literals(source: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut rest = source;
@@ -174,7 +174,8 @@ fn every_corefile_in_tests_and_docs_round_trips_through_toml() {
             };
             for text in texts.iter().filter(|text| text.contains(" {")) {
                 let text = text.split("~~~").next().unwrap_or_default();
-                // Ports are chosen when a test runs, and some texts are filled in as formats.
+                // Fill in placeholders: ports are chosen at run time, and some texts are format
+                // strings.
                 let filled = text.replace("{{", "\u{1}").replace("}}", "\u{2}");
                 let filled = blank.replace_all(&filled, "5300");
                 let filled = filled.replace('\u{1}', "{").replace('\u{2}', "}");

@@ -1,4 +1,4 @@
-//! What CoreDNS accepts is accepted, with a warning where it is doubtful.
+//! Tests that input accepted by CoreDNS is accepted here, with a warning if it is suspicious.
 
 use portolan_config::AnswerRule;
 use portolan_config::RewriteAction;
@@ -6,7 +6,7 @@ use portolan_config::RewriteAction;
 use crate::convert::round_trip;
 use crate::support::{assert_refused, in_root, load, stanza};
 
-/// Stanzas without a fault, each with its usual spelling.
+/// Valid stanzas in an unusual spelling, each with its usual spelling.
 const SPELLINGS: &[(&str, &str)] = &[
     (
         "acl { ALLOW NET 10.0.0.0/8 Type A BLOCK }",
@@ -81,7 +81,8 @@ const SPELLINGS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Doubtful stanzas, each with its meaning, and with the line and a part of its warning.
+/// Suspicious stanzas, each with an equivalent stanza and the line and a fragment of the expected
+/// warning.
 const SUSPICIOUS: &[(&str, &str, u32, &str)] = &[
     ("any x", "any", 2, "argument 'x' has no effect"),
     ("any { x y }", "any", 3, "'x' is not a property of any"),
@@ -241,7 +242,7 @@ const SUSPICIOUS: &[(&str, &str, u32, &str)] = &[
     ),
 ];
 
-/// The warnings about a stanza in a block that answers queries, with their lines.
+/// Returns the warnings, with their line numbers, for a stanza in a block that answers queries.
 fn warnings(stanza: &str) -> Vec<(u32, String)> {
     let loaded = load(&in_root(&format!("{stanza} ; whoami")));
     let loaded = loaded.unwrap_or_else(|errors| panic!("{stanza}\n{errors}"));

@@ -1,5 +1,5 @@
-//! What each directive accepts and refuses. A stanza is on one line here,
-//! ` ; ` standing for the end of a line within its block.
+//! Tests of the input that each directive accepts and rejects. Stanzas are written on one line,
+//! with ` ; ` for a line break.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ const ACCEPTED: &[&str] = &[
     "traefik-externals { directory D ; env_file F G ; env_file H ; host_ip 1.2.3.4 2001:db8::1 ; ttl 60 ; fallthrough }",
 ];
 
-/// Stanzas that are refused, and what the error has in it.
+/// Invalid stanzas, each with a fragment of the expected error.
 const REFUSED: &[(&str, &str)] = &[
     (
         "multisocket 0",
@@ -369,7 +369,7 @@ fn log_rules_have_names_a_format_and_classes() {
     assert_eq!(rule.format, "x {combined} y");
     let classes = [ResponseClass::Denial, ResponseClass::Error];
     assert_eq!(rule.classes.iter().copied().collect::<Vec<_>>(), classes);
-    // A format out of the environment, without quotes.
+    // An unquoted format, as produced by an environment variable.
     let log = stanza("log . {remote} {name}").log;
     assert_eq!(log.first().expect("a rule").format, "{remote} {name}");
     assert_warned(

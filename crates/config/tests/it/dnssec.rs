@@ -1,10 +1,11 @@
-//! `dnssec`.
+//! Tests of the `dnssec` directive.
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;
 use crate::support::block;
 
-/// A block with directives and properties of `dnssec`; `;` ends a line.
+/// Returns a Corefile with a `dnssec` that has these properties, followed by other directives. `;`
+/// is a line break.
 fn corefile(directives: &str, properties: &str) -> String {
     format!("example.org {{;dnssec {{;{properties};}};{directives};}}").replace(';', "\n")
 }

@@ -1,4 +1,4 @@
-//! `docker-cluster`, and the environment that beats it.
+//! Tests of `docker-cluster` and the environment variables that override it.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::support::load;
 use crate::support::load_with;
 use crate::support::stanza;
 
-/// The stanza of an empty block in an environment.
+/// Loads a `docker-cluster` without properties, using these environment variables.
 fn in_environment(variables: &[(&str, &str)]) -> Result<DockerCluster, String> {
     let loaded = load_with(". {\n docker-cluster\n}", variables)?;
     let block = loaded
@@ -196,7 +196,7 @@ fn the_docker_plugin_directive_is_rejected_with_its_translation() {
         let indented = lines.replace('|', "\n        ");
         let expected = format!("    docker-cluster {{\n        {indented}\n    }}");
         assert_eq!(block, expected);
-        // It is valid as it stands.
+        // The suggested block must itself be valid.
         assert!(load(&format!(". {{\n{block}\n}}")).is_ok(), "{block}");
     }
     assert_refused(&in_root("joyride"), &["(write 'docker-cluster')"]);

@@ -1,5 +1,5 @@
-//! The edge cases of the language, one after the other. Where CoreDNS
-//! misreads a text silently, the mended behaviour is what is tested.
+//! Edge cases of the Corefile syntax. Where CoreDNS silently misreads the input, the corrected
+//! behavior is tested.
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;
@@ -8,13 +8,13 @@ use crate::support::config;
 use crate::support::load;
 use crate::support::load_with;
 
-/// What becomes of a text.
+/// The expected result of loading a Corefile.
 enum ExpectedLoad {
-    /// It is accepted; keys and the number of directives that answer.
+    /// Loading succeeds.
     Accepted,
-    /// It is accepted with a warning that has this in it.
+    /// Loading succeeds with a warning that contains this text.
     Warned(&'static str),
-    /// It is refused with an error that has this in it.
+    /// Loading fails with an error that contains this text.
     Refused(&'static str),
 }
 
@@ -22,7 +22,7 @@ use ExpectedLoad::Accepted;
 use ExpectedLoad::Refused;
 use ExpectedLoad::Warned;
 
-/// Number of the case, the text, and what becomes of it.
+/// The case number, the Corefile and the expected result.
 const CASES: &[(u32, &str, ExpectedLoad)] = &[
     (
         1,

@@ -1,4 +1,4 @@
-//! Encrypted listeners, proxies in front of them, and dnstap.
+//! Tests of the directives for encrypted listeners, the PROXY protocol and dnstap.
 
 use portolan_config::Scheme;
 

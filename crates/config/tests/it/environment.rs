@@ -1,5 +1,5 @@
-//! The environment, variable by variable: what it sets beats the file, and an
-//! empty one is not set.
+//! Tests of each environment variable: a set variable overrides the file, and an empty one is
+//! treated as unset.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +11,7 @@ use portolan_config::ValidatedConfig;
 
 use crate::support::load_with;
 
-/// A file that sets everything the environment can.
+/// A Corefile that sets everything that an environment variable can override.
 const FILE: &str = "\
 . {
     hosts /nonexistent/hosts.d/hosts
@@ -35,7 +35,7 @@ const FILE: &str = "\
 }
 ";
 
-/// Variable, value, and what the configuration shows that the file does not.
+/// A variable, its value, and the expected fragment of the settings summary.
 const CASES: &[(&str, &str, &str)] = &[
     ("HOSTIP", "192.0.2.9", "docker 192.0.2.9 traefik 192.0.2.9"),
     (
@@ -180,7 +180,7 @@ fn hostip_is_validated_even_if_the_directive_is_disabled() {
 
 #[test]
 fn variable_references_are_expanded_before_parsing() -> Result<(), String> {
-    // The last is what Joyride's own file has as a comment, and could not read.
+    // Joyride ships the last form commented out, because it cannot parse it.
     for (reference, variables, expected) in [
         ("{$DNS_UPSTREAM}", &[("DNS_UPSTREAM", "192.0.2.1")][..], 1),
         ("{%DNS_UPSTREAM%}", &[("DNS_UPSTREAM", "192.0.2.1")], 1),
@@ -244,7 +244,7 @@ fn every_variable_is_tested_and_documented() -> std::io::Result<()> {
     Ok(())
 }
 
-/// All files of a directory, and below it, with an extension.
+/// Concatenates all files with this extension under a directory, recursively.
 fn read(directory: &Path, extension: &str) -> std::io::Result<String> {
     let mut all = String::new();
     for entry in std::fs::read_dir(directory)? {
@@ -289,14 +289,13 @@ fn joyride_log_queries_does_not_change_an_existing_log_directive() -> Result<(),
     Ok(())
 }
 
-/// What the environment can set, line by line, with [`FILE`] beneath it.
+/// Loads [`FILE`] with these variables and lists the overridable settings, one per line.
 fn summary(variables: &[(&str, &str)]) -> Result<String, String> {
     let mut config = load_with(FILE, variables)?.config;
     let block = config.blocks.remove(0).value;
     Ok(lines(&config, &block).unwrap_or_default().join("\n"))
 }
 
-/// The lines of [`shown`].
 fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
     let docker = &block.docker_cluster.as_ref()?.value;
     let traefik = &block.traefik_externals.as_ref()?.value;

@@ -1,5 +1,4 @@
-//! The two forms of a configuration: one in place of the other, and TOML whose
-//! tables have another shape than they should.
+//! Tests of the errors for a file in the wrong format and for TOML tables of the wrong shape.
 
 use portolan_config::LoadOptions;
 use portolan_config::load_toml;
@@ -7,7 +6,7 @@ use portolan_config::load_toml;
 use crate::support::assert_refused;
 use crate::support::assert_warned;
 
-/// The errors of a text in TOML, each followed by a line feed, or its warnings.
+/// Loads TOML and returns its errors, or else its warnings, one per line.
 fn messages(text: &str) -> String {
     let env = |_: &str| None;
     let options = LoadOptions {
@@ -141,7 +140,7 @@ fn markdown_code_fences_are_recognized() {
         let messages = messages(&format!("\n{fence}toml\n{toml}{fence}\n"));
         assert!(messages.starts_with("a.toml:2:1 - "), "{messages}");
         assert!(messages.contains("remove all such lines"), "{messages}");
-        // It has always been a zone.
+        // A trailing fence is a valid zone name, so it only causes a warning.
         assert_warned(&format!("{corefile}{fence}\n"), &["remove all such lines"]);
     }
 }

@@ -1,4 +1,4 @@
-//! What `forward` accepts and refuses.
+//! Tests of the input that `forward` accepts and rejects.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ const ENCRYPTED: &[&str] = &[
     "forward . 127.0.0.1 tls://9.9.9.9 { tls_servername dns.quad9.net }",
 ];
 
-/// Stanzas that are refused, and what the error has in it.
+/// Invalid stanzas, each with a fragment of the expected error.
 const REFUSED: &[(&str, &str)] = &[
     (
         "forward",

@@ -1,10 +1,11 @@
-//! What is written and has no effect is marked as ignored.
+//! Tests that settings without effect are listed as ignored.
 
 use portolan_config::{BUILTIN_COREFILE, IgnoredExtent};
 
 use crate::support::{in_root, load};
 
-/// The directive, extent and line of each mark. Each must have its warning.
+/// Returns the directive, extent and line of each ignored setting, and asserts that each has a
+/// warning.
 fn ignored(text: &str) -> Vec<(&'static str, IgnoredExtent, u32)> {
     let loaded = load(text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
     let marks = loaded.ignored.iter().map(|mark| {

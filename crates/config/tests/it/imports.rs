@@ -1,4 +1,4 @@
-//! Imports of files.
+//! Tests of `import` with files.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,6 @@ use portolan_config::LoadOptions;
 use portolan_config::LoadedConfig;
 use portolan_config::load_corefile;
 
-/// Writes files below a new directory.
 fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     for (path, text) in files {
@@ -19,7 +18,6 @@ fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
     directory
 }
 
-/// Loads `Corefile` of a directory.
 fn load(directory: &Path) -> Result<LoadedConfig, ConfigErrors> {
     let path = directory.join("Corefile");
     let text = fs::read_to_string(&path).unwrap_or_default();

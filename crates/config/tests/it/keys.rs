@@ -1,4 +1,4 @@
-//! Keys: zones, ports, schemes, and blocks in one another's way.
+//! Tests of server block keys: zones, ports, schemes and conflicts between blocks.
 
 use portolan_config::BindTarget;
 use portolan_config::LoadOptions;
@@ -10,7 +10,7 @@ use crate::support::assert_warned;
 use crate::support::block;
 use crate::support::load;
 
-/// Zones and ports of the first block, as `zone:port`.
+/// Loads a block with these keys and returns its zones as `zone:port`.
 fn listeners(keys: &str, default_port: Option<u16>) -> Vec<String> {
     let env = |_: &str| None;
     let options = LoadOptions {

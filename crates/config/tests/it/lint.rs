@@ -1,4 +1,4 @@
-//! What people write by habit, and how files are saved.
+//! Tests of common syntax slips and of file encodings.
 
 use std::fs;
 

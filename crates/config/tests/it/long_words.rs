@@ -1,4 +1,4 @@
-//! Words of any length are told of in lines of ordinary length.
+//! Tests that messages stay short even if they quote very long tokens.
 
 use portolan_config::ConfigErrors;
 use portolan_config::ConfigWarning;
@@ -6,7 +6,7 @@ use portolan_config::LoadOptions;
 use portolan_config::load_corefile;
 use portolan_config::load_toml;
 
-/// Texts that are wrong, or doubtful, about the word that stands for `@`.
+/// Corefiles that cause an error or a warning about the token that replaces `@`.
 const COREFILES: &[&str] = &[
     "@",
     "@ {\n whoami\n}",
@@ -30,7 +30,7 @@ const COREFILES: &[&str] = &[
     ". { whoami } @",
 ];
 
-/// The same in TOML.
+/// TOML files that cause an error about the token that replaces `@`.
 const TOMLS: &[&str] = &[
     "@ = 1",
     "[[server]]\nzones = [\"@\"]\n[server.cache]\nttl = \"@\"\n",
@@ -57,7 +57,7 @@ fn no_line_is_longer_than_a_screen() {
     }
 }
 
-/// Checks the length of everything that is told of a text.
+/// Asserts that loading produced at least one message and that all message lines are short.
 fn check(text: &str, result: Result<Vec<ConfigWarning>, ConfigErrors>) {
     let (errors, warnings) = match result {
         Ok(warnings) => (String::new(), warnings),

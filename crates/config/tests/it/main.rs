@@ -1,4 +1,4 @@
-//! The configuration language through the public interface.
+//! Tests of the configuration language through the crate's public API.
 
 mod builtin;
 mod cluster;

@@ -1,4 +1,5 @@
-//! No message shows a secret, whichever word of a configuration it replaces or precedes.
+//! Tests that no message reveals a secret, whichever token of a configuration it replaces or
+//! precedes.
 
 use portolan_config::{
     ConfigErrors, LoadOptions, corefile_to_toml, load_corefile, load_toml, toml_to_corefile,
@@ -21,7 +22,7 @@ const TOML: &str = "[[server]] \n zones = [ \".\" ] \n port = 53 \n [server.tsig
      secret = [ { name = \"xfr\" , secret = \"c2VjcmV0\" } ] \n require = [ \"AXFR\" ] \n \
      [[server.forward]] \n from = \".\" \n to = [ \"192.0.2.1\" ] \n [server.cache] \n ttl = 30";
 
-/// Secrets as `tsig-keygen`, `openssl rand` and the providers make them.
+/// Sample secrets in the formats of `tsig-keygen`, `openssl rand` and the providers.
 const SECRETS: [&str; 5] = [
     "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=",
     "/q3T+vXw0bN7yLk2Rj9sPz5mHc8dUe1aGf4iOo6tBn/Wl0xYr7KpD2gSh9uVj3EcM5wZa8QbT1nFy4LdI6kJeA==",
@@ -30,7 +31,8 @@ const SECRETS: [&str; 5] = [
     "passphrase:correcthorsebattery",
 ];
 
-/// Each text that has `word` in place of a word, before one, or on a line before one.
+/// Returns every variant of `text` in which `word` replaces a token, precedes one, or is on the
+/// line before one.
 fn variants(text: &str, word: &str) -> Vec<String> {
     let words: Vec<&str> = text.split(' ').collect();
     let mut variants = Vec::new();
@@ -52,7 +54,7 @@ fn messages(errors: &ConfigErrors) -> String {
     format!("{errors}\n{:?}", errors.warnings())
 }
 
-/// Everything that loading and converting a text says.
+/// Returns all messages from loading and converting a configuration.
 fn output(text: &str, is_toml: bool, secret: &str) -> String {
     let env = |name: &str| (name == "VALUE").then(|| secret.to_owned());
     let options = LoadOptions {

@@ -1,11 +1,11 @@
-//! No text, and no environment, makes the loader panic or run for ever.
+//! Tests that no input or environment makes the loader panic or hang.
 
 use portolan_config::LoadOptions;
 use portolan_config::load_corefile;
 use portolan_config::load_toml;
 use proptest::prelude::*;
 
-/// Loads a text in both forms; any result will do.
+/// Loads text both as a Corefile and as TOML. Any result is acceptable.
 fn load_both(text: &str) {
     let env = |name: &str| (name == "X").then(|| text.to_owned());
     let options = LoadOptions {
@@ -23,7 +23,7 @@ fn load_both(text: &str) {
     }
 }
 
-/// Pieces that a Corefile is made of, right and wrong.
+/// Generates valid and invalid Corefile fragments.
 fn piece() -> impl Strategy<Value = String> {
     prop_oneof![
         8 => proptest::sample::select(WORDS).prop_map(str::to_owned),
@@ -54,7 +54,7 @@ proptest! {
 
     #[test]
     fn quoted_words_survive(word in "[^\"\\\\]{1,20}") {
-        // Any text in quotes is one word: the name of a file here.
+        // Any quoted text is one token, which is a file name here.
         let text = format!(". {{\n hosts \"{word}\"\n}}");
         let env = |_: &str| None;
         let loaded = load_corefile("Corefile", &text, &LoadOptions { default_port: None, env: &env });
@@ -102,7 +102,7 @@ fn deeply_nested_and_long_inputs_terminate() {
     load_both(&"{$X}".repeat(200));
 }
 
-/// Words that a Corefile is made of, right and wrong.
+/// Valid and invalid Corefile tokens.
 const WORDS: &[&str] = &[
     ".",
     "{",

@@ -1,4 +1,4 @@
-//! What a query meets besides names and upstreams.
+//! Tests of the directives that filter, rewrite and synthesize queries and responses.
 
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ fn rewrite_has_rules_in_order() {
         panic!("{:?}", rules[2]);
     };
     assert_eq!(rules[3].step, RewriteAction::Type(Rtype::SPF, Rtype::TXT));
-    // A name may be called as a kind is.
+    // A name may equal the keyword of a match kind.
     let RewriteAction::Name { from, .. } = &rules[4].step else {
         panic!("{:?}", rules[4]);
     };
@@ -202,7 +202,7 @@ fn a_view_without_a_condition_cannot_share_a_zone() {
             assert!(errors.contains("'expr' is missing"), "{errors}");
             assert_eq!(errors.lines().count(), 1, "{errors}");
         }
-        // One alone takes every query.
+        // On its own, such a view matches every query.
         assert!(load(&view).is_ok());
     }
 }
@@ -290,7 +290,7 @@ fn timeouts_are_bounded_and_accept_plain_seconds_as_in_coredns() {
 fn dns64_has_a_prefix_of_whole_octets() {
     let dns64 = |text| stanza(text).dns64.expect("dns64").value;
     assert_eq!(dns64("dns64").prefix.to_string(), "64:ff9b::/96");
-    // CoreDNS skips the braces behind a prefix without a word.
+    // CoreDNS silently ignores the braces after a prefix.
     let both = dns64("dns64 2001:db8::7/64 { allow_ipv4 ; translate_all }");
     assert_eq!(both.prefix.to_string(), "2001:db8::/64");
     assert!(both.allow_ipv4 && both.translate_all);

@@ -1,4 +1,4 @@
-//! `pool` and `wan-address`.
+//! Tests of the `pool` and `wan-address` directives.
 
 use portolan_config::{LoadOptions, corefile_to_toml};
 

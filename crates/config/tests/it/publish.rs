@@ -1,4 +1,4 @@
-//! `publish`: what it takes, where its secrets come from, and the environment of
+//! Tests of `publish`: its properties, its secrets, and the environment variables of
 //! external-dns-docker.
 
 use std::fs;
@@ -13,18 +13,16 @@ use portolan_config::PublishTarget;
 use crate::support::assert_refused;
 use crate::support::load_with;
 
-/// A secret in base 64 that must not be seen anywhere.
+/// A base64 secret that must not appear in any output.
 const SECRET: &str = "c2VjcmV0IG9mIGEga2V5";
 
-/// Another one.
 const OTHER_SECRET: &str = "YW5vdGhlciBzZWNyZXQ=";
 
-/// A Corefile with `publish` at 3:2 and these lines in it, from 4:1 on.
+/// Returns a Corefile with `publish` at 3:2 and these property lines starting at 4:1.
 fn corefile_with(lines: &str) -> String {
     format!(". {{\n docker-cluster\n publish rfc2136 192.0.2.53 {{\n{lines}\n }}\n}}\n")
 }
 
-/// The publishers of a configuration.
 fn publishers(loaded: &LoadedConfig) -> Vec<&Publish> {
     let blocks = loaded.config.blocks.iter();
     blocks
@@ -33,7 +31,7 @@ fn publishers(loaded: &LoadedConfig) -> Vec<&Publish> {
         .collect()
 }
 
-/// A file with this text, and its path.
+/// Writes a temporary file that only its owner can read. Returns the directory guard and the path.
 fn file(text: &str) -> (tempfile::TempDir, String) {
     use std::os::unix::fs::PermissionsExt as _;
     let directory = tempfile::tempdir().expect("a directory");
@@ -251,7 +249,7 @@ fn the_environment_of_external_dns_docker_creates_publishers() {
         .map(|it| it.name.as_str())
         .collect();
     assert_eq!(names, ["bke-ro", "prod"]);
-    // Another host may have the owner of whoever has not chosen one.
+    // Another host may be using the default owner ID as well.
     let [warning] = &loaded.warnings[..] else {
         panic!("{:?}", loaded.warnings);
     };
@@ -261,7 +259,8 @@ fn the_environment_of_external_dns_docker_creates_publishers() {
         "{warning}"
     );
 
-    // The configuration beats it, and where there are no containers there is nothing to do.
+    // The configuration overrides the environment, and without `docker-cluster` no publisher is
+    // created.
     let lines = "owner home\nzone example.org\nkey_file /nowhere";
     assert!(
         load_with(&corefile_with(lines), &one)
@@ -270,7 +269,7 @@ fn the_environment_of_external_dns_docker_creates_publishers() {
     );
     let without = load_with(". {\n whoami\n}\n", &one).unwrap();
     assert!(publishers(&without).is_empty());
-    // Who has a cluster goes on as before.
+    // In a cluster the variables are ignored, with a warning.
     let cluster = ". {\n docker-cluster {\n cluster_enabled yes\n }\n}\n";
     let loaded = load_with(cluster, &one).unwrap();
     assert!(publishers(&loaded).is_empty());
@@ -311,7 +310,7 @@ fn an_unknown_external_dns_docker_variable_causes_a_warning() {
     assert!(warnings(&[], "RFC2136HOST").contains("mean EXTERNAL_DNS_RFC2136_HOST?"));
 }
 
-/// A Corefile that publishes at a provider.
+/// Returns a Corefile that publishes to this provider.
 fn corefile_for_provider(provider: &str, lines: &str) -> String {
     corefile_with(&format!("owner home\n{lines}")).replace("rfc2136 192.0.2.53", provider)
 }

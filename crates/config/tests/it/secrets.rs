@@ -1,5 +1,4 @@
-//! The secrets of a cluster: where they come from, how they change, and that
-//! nothing shows them.
+//! Tests of cluster secrets: their sources, change detection, and that no output reveals them.
 
 use std::fs;
 use std::path::Path;
@@ -9,26 +8,25 @@ use portolan_config::LoadedConfig;
 
 use crate::support::load_with;
 
-/// Secrets that must not be seen anywhere.
+/// A secret that must not appear in any output.
 const KEY: &str = "0123456789abcdef";
 
-/// Another one.
 const OTHER_KEY: &str = "fedcba9876543210fedcba98";
 
-/// Loads a `docker-cluster` at 2:2 with lines that begin at 3:1.
+/// Loads a `docker-cluster` at 2:2 whose property lines start at 3:1.
 fn load_cluster(lines: &str, variables: &[(&str, &str)]) -> Result<LoadedConfig, String> {
     let text = format!(". {{\n docker-cluster {{\n{lines}\n }}\n}}\n");
     load_with(&text, variables)
 }
 
-/// The secrets of a configuration without mistakes.
+/// Returns the cluster secrets of the first block.
 fn secrets(loaded: &LoadedConfig) -> Vec<ClusterSecret> {
     let block = loaded.config.blocks.first().expect("a block");
     let docker = block.docker_cluster.as_ref().expect("docker-cluster");
     docker.cluster.secrets.clone()
 }
 
-/// A directory with a file of this content, and the file's path.
+/// Writes a temporary file. Returns the directory guard and the path.
 fn file(content: impl AsRef<[u8]>) -> (tempfile::TempDir, String) {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("secret");
@@ -37,12 +35,10 @@ fn file(content: impl AsRef<[u8]>) -> (tempfile::TempDir, String) {
     (directory, path)
 }
 
-/// A key of this text.
 fn key(text: &str) -> ClusterSecret {
     ClusterSecret::Key(text.as_bytes().to_vec())
 }
 
-/// A passphrase.
 fn phrase(text: &str) -> ClusterSecret {
     ClusterSecret::Passphrase(text.to_owned())
 }
@@ -91,7 +87,7 @@ fn secrets_come_from_a_file_first_line_first() {
 #[test]
 fn the_environment_overrides_the_property() {
     let (_directory, path) = file(OTHER_KEY);
-    // The file of the property is not even looked at.
+    // The file named by the property is not even opened.
     let lines = "cluster_secret_file /nowhere";
     let loaded = load_cluster(lines, &[("CLUSTER_SECRET", KEY)]).expect("accepted");
     assert_eq!(secrets(&loaded), [key(KEY)]);
@@ -257,7 +253,7 @@ fn nothing_shows_a_secret() {
     for secret in [KEY, OTHER_KEY, words, "short"] {
         assert!(!errors.replace(&path, "").contains(secret), "{errors}");
         assert!(!debug_output.contains(secret), "{debug_output}");
-        // Octets as numbers would show it as well.
+        // A byte array printed as numbers would also reveal the secret.
         let numbers = format!("{:?}", secret.as_bytes());
         assert!(!debug_output.contains(numbers.trim_matches(['[', ']'])));
     }

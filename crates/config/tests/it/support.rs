@@ -1,4 +1,4 @@
-//! Loading with an environment of the test's own.
+//! Helpers that load configurations with a fake environment.
 
 use portolan_config::Environment;
 use portolan_config::LoadOptions;
@@ -7,7 +7,6 @@ use portolan_config::ServerBlock;
 use portolan_config::ValidatedConfig;
 use portolan_config::load_corefile;
 
-/// Variables and their values.
 struct FakeEnvironment<'a>(&'a [(&'a str, &'a str)]);
 
 impl Environment for FakeEnvironment<'_> {
@@ -21,7 +20,7 @@ impl Environment for FakeEnvironment<'_> {
     }
 }
 
-/// Loads a Corefile with variables; gives the errors as text.
+/// Loads a Corefile with these environment variables. Errors are returned as text.
 pub(crate) fn load_with(text: &str, variables: &[(&str, &str)]) -> Result<LoadedConfig, String> {
     let options = LoadOptions {
         default_port: None,
@@ -35,26 +34,26 @@ pub(crate) fn load(text: &str) -> Result<LoadedConfig, String> {
     load_with(text, &[])
 }
 
-/// The configuration of a Corefile without mistakes.
+/// Loads a Corefile and returns its configuration. Panics if it is invalid.
 pub(crate) fn config(text: &str) -> ValidatedConfig {
     load(text)
         .unwrap_or_else(|errors| panic!("{text}\n{errors}"))
         .config
 }
 
-/// The only block of a Corefile without mistakes.
+/// Loads a Corefile and returns its only block. Panics if it is invalid.
 pub(crate) fn block(text: &str) -> ServerBlock {
     let mut blocks = config(text).blocks;
     assert_eq!(blocks.len(), 1, "{text}");
     blocks.remove(0).value
 }
 
-/// The block of a Corefile that has this one stanza in the root zone.
+/// Loads one stanza in a block for the root zone and returns that block.
 pub(crate) fn stanza(stanza: &str) -> ServerBlock {
     block(&in_root(stanza))
 }
 
-/// A Corefile with one stanza, `;` standing for the end of a line.
+/// Wraps a one-line stanza in a block for the root zone. ` ; ` is a line break.
 pub(crate) fn in_root(stanza: &str) -> String {
     format!(
         ". {{\n{}\n}}\n",

@@ -1,10 +1,10 @@
-//! A Corefile and its twin in TOML have the same typed configuration.
+//! Tests that a Corefile and the equivalent TOML produce the same configuration.
 
 use portolan_config::LoadOptions;
 use portolan_config::load_corefile;
 use portolan_config::load_toml;
 
-/// Checks that both texts give equal blocks and equal `reload`.
+/// Asserts that both texts produce the same blocks, process-wide settings and number of warnings.
 fn assert_equivalent(corefile: &str, toml: &str) {
     let env = |name: &str| (name == "UP").then(|| "192.0.2.53".to_owned());
     let options = LoadOptions {
@@ -132,7 +132,7 @@ fn the_console() {
         whoami = true
         "#,
     );
-    // Without the directive there are pages as well.
+    // The console is on by default, so `false` has to translate to `console off`.
     assert_equivalent(
         ". {\n console off\n whoami\n}",
         "console = false\n[[server]]\nzones = \".\"\nwhoami = true",

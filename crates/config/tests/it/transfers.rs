@@ -1,4 +1,4 @@
-//! `tsig` and `transfer`.
+//! Tests of `tsig`, `transfer` and `secondary`.
 
 use std::fs;
 use std::path::Path;
@@ -195,7 +195,7 @@ fn errors_are_reported_without_secrets() {
         let errors = load(&text).unwrap_err();
         assert!(!errors.contains("c2Vj"), "{errors}");
     }
-    // A secret that stands among the zones is not repeated either.
+    // A secret among the zone arguments is not quoted either.
     let loaded = load(&in_root("tsig secret a c2VjcmV0/=")).unwrap();
     let warnings = format!("{:?}", loaded.warnings);
     assert!(warnings.contains("into the braces"), "{warnings}");

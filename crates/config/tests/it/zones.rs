@@ -1,4 +1,4 @@
-//! `file`, `auto` and `root`.
+//! Tests of `file`, `auto`, `zone` and `root`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +12,6 @@ use crate::support::block;
 use crate::support::in_root;
 use crate::support::stanza;
 
-/// Names.
 fn names(texts: &[&str]) -> Vec<Name> {
     texts
         .iter()

@@ -21,8 +21,6 @@ const PRIVATE_DOMAINS: [&str; 13] = [
     "test",
 ];
 
-// === impl Facts ===
-
 impl QueryFacts {
     /// Explains a forwarded answer that leads to a local name.
     pub(super) fn public_alias(&self) -> Option<Diagnosis> {
@@ -46,7 +44,8 @@ impl QueryFacts {
         Some(Diagnosis::new("public_alias", self.answer_title(), text).with_remedy(remedy))
     }
 
-    /// Adds to a finding that the local name hides public records of other types, if it may.
+    /// Extends a diagnosis to say that the local name hides public records of other types, if that
+    /// may be the case.
     pub(super) fn with_hidden_types(&self, found: Diagnosis) -> Diagnosis {
         let (Some(hidden), Some(decider)) = (&self.hidden_types, &self.decider) else {
             return found;

@@ -4,10 +4,9 @@ use super::*;
 use crate::CacheEntryFacts;
 use crate::UpstreamFacts;
 
-/// The name that is asked about.
 const NAME: &str = "app.example.org";
 
-/// What is known of a name that nobody has, and that upstreams are asked for.
+/// Returns the facts of a name that is not local and is forwarded.
 fn facts() -> QueryFacts {
     QueryFacts {
         name: NAME.to_owned(),
@@ -19,7 +18,6 @@ fn facts() -> QueryFacts {
     }
 }
 
-/// A part of the configuration.
 fn config_ref(name: &str, written: Option<&str>) -> ConfigRef {
     ConfigRef {
         name: name.to_owned(),
@@ -27,7 +25,7 @@ fn config_ref(name: &str, written: Option<&str>) -> ConfigRef {
     }
 }
 
-/// A container on this host, or on attic.
+/// Returns a container on this host, or on the host `attic`.
 fn container(name: &str, here: bool) -> RecordOwner {
     RecordOwner {
         kind: "container".to_owned(),
@@ -38,7 +36,7 @@ fn container(name: &str, here: bool) -> RecordOwner {
     }
 }
 
-/// A line of the hosts file.
+/// Returns a line of the hosts file as an owner.
 fn line(number: usize) -> RecordOwner {
     RecordOwner {
         kind: "hosts".to_owned(),
@@ -50,7 +48,6 @@ fn line(number: usize) -> RecordOwner {
     }
 }
 
-/// A response.
 fn response(code: &str, values: &[&str]) -> ClientResult {
     ClientResult::Response {
         code: code.to_owned(),
@@ -58,7 +55,7 @@ fn response(code: &str, values: &[&str]) -> ClientResult {
     }
 }
 
-/// A name that is known here.
+/// Returns the facts of a local name with these values and owners.
 fn known(values: &[&str], owners: Vec<RecordOwner>) -> QueryFacts {
     QueryFacts {
         result: response("NOERROR", values),
@@ -69,8 +66,8 @@ fn known(values: &[&str], owners: Vec<RecordOwner>) -> QueryFacts {
     }
 }
 
-/// Checks a cause and what is told: title, text, and the remedy behind an arrow. `@` stands
-/// for the name.
+/// Asserts the cause and the wording of a diagnosis: title, text, and the remedy after an arrow.
+/// `@` in `expected` stands for the name.
 fn check(facts: &QueryFacts, cause: &str, expected: &str) {
     let (found, _) = diagnose(facts);
     let remedy = found

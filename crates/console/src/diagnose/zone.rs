@@ -1,4 +1,4 @@
-//! The causes of answers from zones.
+//! Diagnosis of answers from zones.
 
 use super::Diagnosis;
 use super::kind;
@@ -11,11 +11,9 @@ use crate::ZoneFacts;
 use crate::ZoneState;
 use crate::phrase::capitalize;
 
-// === impl Facts ===
-
 impl QueryFacts {
-    /// What the zone says that answers. None if no zone does, or if it has the records from a
-    /// source of names: then that is the cause.
+    /// Diagnoses an answer from a zone. Returns `None` if no zone answers, or if the records come
+    /// from another source, which is then the cause.
     pub(super) fn diagnose_zone(&self) -> Option<Diagnosis> {
         let zone = self.zone.as_ref()?;
         let (subject, effect) = (capitalize(&zone.phrase()), self.effect());
@@ -93,7 +91,7 @@ impl QueryFacts {
         ))
     }
 
-    /// Why a zone does not take what somebody says.
+    /// Explains why a zone ignores the records of `owner`.
     fn diagnose_hidden(&self, zone: &ZoneFacts, owner: &RecordOwner) -> Diagnosis {
         let (why, remedy) = match &zone.state {
             ZoneState::Delegated(cut) => (
@@ -117,7 +115,8 @@ impl QueryFacts {
         Diagnosis::new("hidden_by_zone", self.zone_title(zone), text).with_remedy(remedy)
     }
 
-    /// The zone cut that the question is behind. Its DS records are not (RFC 4035 §3.1.4.1).
+    /// Returns the zone cut that delegates the queried name. DS records at the cut itself are not
+    /// delegated (RFC 4035 §3.1.4.1).
     fn cut<'z>(&self, zone: &'z ZoneFacts) -> Option<&'z str> {
         match &zone.state {
             ZoneState::Delegated(cut) if self.rtype != "DS" || *cut != self.name => Some(cut),
@@ -125,7 +124,7 @@ impl QueryFacts {
         }
     }
 
-    /// What a zone answers, as a title.
+    /// Returns a title that describes the zone's answer.
     fn zone_title(&self, zone: &ZoneFacts) -> String {
         match self.aliases.first() {
             _ if self.cut(zone).is_some() => format!("{} is delegated.", self.name),
@@ -135,10 +134,8 @@ impl QueryFacts {
     }
 }
 
-// === impl Finding ===
-
 impl Diagnosis {
-    /// Adds that the file of the zone may say something else, if it has a mistake.
+    /// Adds a note that the zone file's last change is not in effect, if the file has an error.
     fn with_file_error(mut self, zone: &ZoneFacts) -> Self {
         let Some(error) = &zone.file_error else {
             return self;

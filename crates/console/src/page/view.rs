@@ -1,4 +1,4 @@
-//! What templates show, ready to be put there: they decide nothing.
+//! View models for the templates, which contain no logic of their own.
 
 use portolan_text::percent_encoded;
 
@@ -7,17 +7,16 @@ use crate::ProblemItem;
 use crate::RecordItem;
 use crate::ServerStatus;
 
-/// What all pages have.
+/// The values for the layout that all console pages share.
 pub(super) struct PageLayout {
-    /// The name of the host.
     pub(super) host: String,
-    /// What the page is about.
+    /// The page title.
     pub(super) title: String,
-    /// The icon.
+    /// The file name of the icon.
     pub(super) icon: &'static str,
 }
 
-/// What is said in large type, and what follows.
+/// The large first sentence of a console page, with the text and remedies below it.
 pub(super) struct Headline {
     /// The words of the first sentence, each split where it may wrap on a narrow screen.
     pub(super) title: Vec<Vec<String>>,
@@ -25,84 +24,79 @@ pub(super) struct Headline {
     pub(super) is_long: bool,
     /// The sentences that follow.
     pub(super) text: String,
-    /// What to do about what.
+    /// The remedies and further problems, each as a heading and a text.
     pub(super) todo: Vec<(String, String)>,
 }
 
-/// A figure of the chart's caption.
+/// One entry in the legend of the query chart: a number with its unit and surrounding words.
 pub(super) struct LegendEntry {
-    /// The part of the chart that it is about, if it is about one.
+    /// The CSS class of the chart band that the entry describes; empty if none.
     pub(super) class: &'static str,
-    /// Words before it.
+    /// The words before the number.
     pub(super) before: &'static str,
-    /// The field of the status that it is, if it is one.
+    /// The status field that the number comes from; empty if none.
     pub(super) field: &'static str,
-    /// The figure.
+    /// The formatted number.
     pub(super) value: String,
-    /// Its unit.
+    /// The unit of the number.
     pub(super) unit: &'static str,
-    /// Words behind it.
+    /// The words after the number.
     pub(super) after: &'static str,
 }
 
-/// A name that came or went.
+/// A recently added or removed name, as shown on the home page.
 #[derive(Clone, Debug, Default)]
 pub struct ChangeLine {
-    /// Whether it came.
+    /// Whether the name was added rather than removed.
     pub came: bool,
-    /// The name, without a final dot.
+    /// The name, without a trailing dot.
     pub name: String,
-    /// Where it is explained.
+    /// The link to the name's explanation.
     pub(super) href: String,
-    /// Who has it, or what became of that.
+    /// The source of the name, or what happened to that source.
     pub who: String,
-    /// How long ago.
+    /// The time since the change, formatted.
     pub age: String,
 }
 
-/// An upstream.
+/// An upstream, as shown on the home page.
 #[derive(Clone, Debug, Default)]
 pub struct UpstreamLine {
-    /// Its address.
+    /// The upstream's address.
     pub address: String,
-    /// How it is asked, if that is encrypted.
+    /// The encrypted protocol used to query it; empty for plain DNS.
     pub via: String,
-    /// How long it takes, or what it does instead.
+    /// The round-trip time, or a description of the failure.
     pub state: String,
 }
 
-/// What a directive says.
+/// The result of one directive, as shown on the explain page.
 pub(super) struct StepLine {
-    /// Which part of the chart it belongs to, and whether the question ends there.
+    /// The CSS classes for the kind of directive and for whether the query ends there.
     pub(super) class: String,
-    /// The directive.
     pub(super) name: String,
-    /// What it says.
+    /// The description of the directive's result.
     pub(super) text: String,
-    /// Where it is written.
+    /// The file and line of the directive.
     pub(super) written: String,
 }
 
-/// A record.
+/// One record, as shown on the records page.
 pub(super) struct RecordLine {
-    /// Where its name is explained.
+    /// The link to the name's explanation.
     pub(super) href: String,
-    /// The name, without a final dot.
+    /// The name, without a trailing dot.
     pub(super) name: String,
-    /// Its type.
     pub(super) rtype: String,
-    /// Its value.
     pub(super) value: String,
-    /// Who says so.
+    /// The source of the record.
     pub(super) owner: String,
-    /// Whether it is answered, and why not.
+    /// Whether the record is served, and if not, why.
     pub(super) state: String,
 }
 
-// === impl Frame ===
-
 impl PageLayout {
-    /// A page of a server on a host.
+    /// Creates the layout for a page. `is_healthy` selects the icon.
     pub(super) fn new(host: &str, title: &str, is_healthy: bool) -> Self {
         Self {
             host: host.to_owned(),
@@ -112,10 +106,8 @@ impl PageLayout {
     }
 }
 
-// === impl Headline ===
-
 impl Headline {
-    /// A cause with its remedy.
+    /// Creates a headline with an optional remedy.
     pub(super) fn new(title: &str, text: &str, remedy: Option<&str>) -> Self {
         let todo = remedy.map(|remedy| ("What to do:".to_owned(), remedy.to_owned()));
         Self {
@@ -126,7 +118,7 @@ impl Headline {
         }
     }
 
-    /// The state of the server: the worst problem, then the others.
+    /// Creates the headline for the server's state: the worst problem, then the others.
     pub(super) fn from_status(status: &ServerStatus) -> Self {
         let (worst, others) = status.split_headline();
         let remedy = worst.map(|problem| problem.remedy.as_str());
@@ -146,10 +138,8 @@ impl Headline {
     }
 }
 
-// === impl Figure ===
-
 impl LegendEntry {
-    /// A figure that is a field of the status, with words before and behind it.
+    /// Creates an entry for a status field, with the words before and after its value.
     fn new(field: &'static str, value: f64, unit: &'static str, words: [&'static str; 2]) -> Self {
         let is_short = unit == PERCENT || value >= 9.95;
         let [before, after] = words;
@@ -167,7 +157,7 @@ impl LegendEntry {
         }
     }
 
-    /// A legend entry or a remark without a number.
+    /// Creates an entry that has only text.
     fn label(class: &'static str, after: &'static str) -> Self {
         Self {
             class,
@@ -179,7 +169,7 @@ impl LegendEntry {
         }
     }
 
-    /// Returns the legend of the chart, with the figures of the last minute if there are any.
+    /// Returns the legend of the chart, with the numbers for the last minute if there are any.
     pub(super) fn all(status: &ServerStatus) -> Vec<Self> {
         let (Some(rate), Some(shares)) = (status.queries_per_s, status.whole_percentages()) else {
             let legend = OUTCOMES.map(|(class, _, label)| Self::label(class, label));
@@ -210,10 +200,8 @@ impl LegendEntry {
     }
 }
 
-// === impl ChangeLine ===
-
 impl ChangeLine {
-    /// A name that came or went.
+    /// Creates a line for a name that was added (`came`) or removed.
     pub fn new(name: &str, came: bool, who: String, age: String) -> Self {
         Self {
             came,
@@ -225,10 +213,7 @@ impl ChangeLine {
     }
 }
 
-// === impl StepLine ===
-
 impl StepLine {
-    /// What a directive says.
     pub(super) fn new(step: &ExplanationStep) -> Self {
         let kind = match &*step.step {
             "cache" => "cache",
@@ -249,10 +234,7 @@ impl StepLine {
     }
 }
 
-// === impl RowLine ===
-
 impl RecordLine {
-    /// A record.
     pub(super) fn new(row: &RecordItem) -> Self {
         let name = row.name.trim_end_matches('.');
         Self {
@@ -274,10 +256,11 @@ const OUTCOMES: [(&str, &str, &str); 4] = [
     ("fail", "failed_pct", " failed"),
 ];
 
-/// The unit of shares.
+/// The unit of percentages.
 const PERCENT: &str = " %";
 
-/// Where a word may be broken: behind the dots of a name, but not within an address.
+/// Splits a word at the points where it may wrap: after the dots of a name, but not within an
+/// address.
 fn wrap_points(word: &str) -> Vec<String> {
     match word.contains(char::is_alphabetic) {
         true => word.split_inclusive('.').map(str::to_owned).collect(),
@@ -285,7 +268,7 @@ fn wrap_points(word: &str) -> Vec<String> {
     }
 }
 
-/// A page with parameters, those that are not empty.
+/// Builds the URL of a page with those `parameters` that are not empty.
 pub(super) fn link(page: &str, parameters: &[(&str, &str)]) -> String {
     let mut link = page.to_owned();
     for (key, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {

@@ -11,8 +11,6 @@ pub(super) struct NameRewrites {
     is_reversible: bool,
 }
 
-// === impl NameRewrites ===
-
 impl NameRewrites {
     /// Returns the rules of a block, or `None` if it never changes the query name.
     pub(super) fn from_block(block: &ServerBlock) -> Option<Self> {

@@ -1,5 +1,5 @@
-//! The sockets of the servers on this host: abstract ones, which belong to the network
-//! namespace (unix(7)).
+//! Discovery of the admin sockets of servers on this host. They are abstract Unix sockets, which
+//! belong to the network namespace (unix(7)).
 
 use std::fs;
 use std::io;
@@ -8,20 +8,20 @@ use std::os::unix::net::{SocketAddr, UnixStream};
 
 use portolan_telemetry::admin::SOCKET_PREFIX;
 
-/// Where the kernel lists them (proc(5)).
+/// The kernel's list of Unix sockets (proc(5)).
 const PROC_NET_UNIX: &str = "/proc/net/unix";
 
-/// The flag of one that takes connections, as the list has it.
+/// The flags of a listening socket in `/proc/net/unix`.
 const LISTENING_FLAGS: &str = "00010000";
 
-/// The socket of the server that is meant: the only one, or that of a `port`, which is asked
-/// for only if there are several. `None` if there is no server.
+/// Returns the socket name of the only running server, or if there are several, of the one on
+/// `port`, which is called only then. Returns `None` if no server is found.
 ///
 /// # Errors
 ///
-/// If there are several, and none of them is that.
+/// If there are several servers and none of them is on `port`.
 pub(super) fn find(port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
-    // Without the list there may be one all the same, and the ports are asked.
+    // If the list is unreadable, a server may still exist, and the caller tries TCP.
     let list = fs::read_to_string(PROC_NET_UNIX).unwrap_or_default();
     choose(&names(&list), port)
 }
@@ -31,12 +31,12 @@ pub(super) fn is_any() -> bool {
     !names(&fs::read_to_string(PROC_NET_UNIX).unwrap_or_default()).is_empty()
 }
 
-/// Connects to a socket.
+/// Connects to the abstract socket `name`.
 pub(super) fn connect(name: &str) -> io::Result<UnixStream> {
     UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)
 }
 
-/// The names of the servers' sockets in the kernel's list, each once.
+/// Returns the distinct names of the servers' listening sockets in the kernel's list.
 fn names(list: &str) -> Vec<String> {
     let names = list.lines().filter_map(|line| {
         let mut fields = line.split_whitespace();
@@ -50,7 +50,7 @@ fn names(list: &str) -> Vec<String> {
     names
 }
 
-/// The one that is meant.
+/// Selects a socket from `names`, using `port` to decide among several.
 fn choose(names: &[String], port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
     let [_, _, ..] = names else {
         return Ok(names.first().cloned());

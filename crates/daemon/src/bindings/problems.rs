@@ -1,4 +1,4 @@
-//! The problems of `bind`.
+//! The problems that the `bind` directive can raise.
 
 use portolan_config::SourcePosition;
 use portolan_problems::{Problem, ProblemKind};
@@ -8,7 +8,7 @@ pub(super) const INTERFACE_MISSING: ProblemKind = ProblemKind::warning("interfac
 pub(super) const NO_LISTENER: ProblemKind = ProblemKind::warning("no_listener");
 pub(super) const BIND_FAILED: ProblemKind = ProblemKind::warning("bind_failed");
 
-/// The host does not have an address, which is normal on a keepalived standby.
+/// Returns the problem for an address that the host lacks, which is normal on a keepalived standby.
 pub(super) fn address_missing(target: &str, title: String, bind: &SourcePosition) -> Problem {
     Problem::new(ADDRESS_MISSING, target, title)
         .with_detail("The server answers queries there as soon as the address is available.")
@@ -19,7 +19,7 @@ pub(super) fn address_missing(target: &str, title: String, bind: &SourcePosition
         .with_plugin("bind")
 }
 
-/// An interface does not exist.
+/// Returns the problem for an interface that does not exist.
 pub(super) fn interface_missing(name: &str, bind: &SourcePosition) -> Problem {
     Problem::new(
         INTERFACE_MISSING,
@@ -34,7 +34,7 @@ pub(super) fn interface_missing(name: &str, bind: &SourcePosition) -> Problem {
     .with_plugin("bind")
 }
 
-/// A server block has none of its addresses.
+/// Returns the problem for a server block that has none of its addresses.
 pub(super) fn no_listener(missing: &[String], bind: &SourcePosition) -> Problem {
     let title = format!("No client can reach the server block with the bind directive at {bind}.");
     Problem::new(NO_LISTENER, bind.to_string(), title)
@@ -46,7 +46,7 @@ pub(super) fn no_listener(missing: &[String], bind: &SourcePosition) -> Problem 
         .with_plugin("bind")
 }
 
-/// The addresses that an interface has gained cannot be listened on.
+/// Returns the problem for a failure to listen on an interface's new address.
 pub(super) fn bind_failed(error: &anyhow::Error) -> Problem {
     Problem::new(
         BIND_FAILED,

@@ -1,4 +1,4 @@
-//! What `portolan check` has to say of the certificates of `tls`.
+//! The warnings of `portolan check` about the certificates of `tls`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use portolan_transport::system_authorities;
 
 use crate::tls;
 
-/// What is missing or unfit, and which clients will refuse what is there.
+/// Returns warnings about missing or unsuitable certificates, and about the clients that will
+/// reject them.
 pub(super) fn warnings(directive: &Tls) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Err(error) = tls::client_auth(directive) {
@@ -20,7 +21,7 @@ pub(super) fn warnings(directive: &Tls) -> Vec<String> {
     }
     let mut certificates = Vec::new();
     let origins = directive.certificates.iter().map(tls::origin);
-    // Whoever writes `self` knows that nobody vouches for it.
+    // An operator who configures `self` knows that the certificate is not trusted.
     for origin in origins.filter(|origin| *origin != CertificateSource::SelfSigned) {
         let (store, errors) = CertificateStore::load(origin);
         warnings.extend(
@@ -37,7 +38,8 @@ pub(super) fn warnings(directive: &Tls) -> Vec<String> {
     warnings
 }
 
-/// Each flaw once: a proxy may have dozens of certificates with the same.
+/// Returns each distinct certificate warning once, because a proxy may have dozens of certificates
+/// with the same one.
 #[expect(clippy::disallowed_methods, reason = "the check is about this moment")]
 fn certificate_warnings(certificates: &[Arc<ServerCertificate>]) -> impl Iterator<Item = String> {
     let authorities = system_authorities().ok().flatten();
@@ -59,7 +61,7 @@ fn certificate_warnings(certificates: &[Arc<ServerCertificate>]) -> impl Iterato
         })
 }
 
-/// Why clients cannot verify what `designated` names.
+/// Returns a warning if clients cannot verify the name or addresses of `designated`.
 fn unverifiable(
     designated: &DdrSettings,
     certificates: &[Arc<ServerCertificate>],

@@ -1,4 +1,4 @@
-//! What `portolan check` finds: a line for people, and the same in JSON for editors.
+//! The findings of `portolan check`, as text for users and as JSON for editors.
 
 use std::sync::Arc;
 
@@ -8,23 +8,20 @@ use serde_json::{Value, json};
 
 use crate::load::{LoadError, redact};
 
-/// A mistake, or something doubtful.
+/// An error or a warning that `portolan check` reports.
 #[derive(Debug)]
 pub(super) struct CheckFinding {
-    /// Whether it keeps the configuration from being used.
+    /// Whether the finding prevents the configuration from being used.
     pub(super) is_error: bool,
-    /// The line that people get.
+    /// The complete line for text output.
     pub(super) line: String,
-    /// Where it is.
     position: SourcePosition,
-    /// What it is, without its place.
+    /// The message without its position.
     message: String,
 }
 
-// === impl Finding ===
-
 impl CheckFinding {
-    /// Why a configuration cannot be used, and what is doubtful about it besides.
+    /// Returns the errors of a configuration that failed to load, followed by its warnings.
     pub(super) fn from_load_error(error: &LoadError) -> Vec<Self> {
         match error {
             LoadError::Read { path, .. } => vec![Self {
@@ -42,8 +39,8 @@ impl CheckFinding {
         }
     }
 
-    /// What a zone file has. `asked` is where the file is asked for: what is about no line
-    /// of it is told there.
+    /// Converts a finding in a zone file. One that has no line of its own is reported at
+    /// `directive_position`, where the configuration names the file.
     pub(super) fn from_zone_finding(
         finding: &zones::ZoneFileFinding,
         directive_position: &SourcePosition,
@@ -91,7 +88,7 @@ impl CheckFinding {
         }
     }
 
-    /// As editors get it.
+    /// Returns the finding as a JSON object for editors.
     fn to_json(&self) -> Value {
         json!({
             "file": &*self.position.file,
@@ -125,7 +122,7 @@ impl From<&ConfigWarning> for CheckFinding {
     }
 }
 
-/// A JSON array with an object on a line for each.
+/// Formats findings as a JSON array with one object per line.
 pub(super) fn to_json(findings: &[CheckFinding]) -> String {
     let objects = findings.iter().map(|finding| finding.to_json().to_string());
     let objects = objects.collect::<Vec<_>>().join(",\n ");

@@ -1,4 +1,4 @@
-//! From the `docker-cluster` directive to its member.
+//! Translates the `docker-cluster` directive into the configuration of a cluster member.
 
 use std::net::SocketAddr;
 
@@ -7,17 +7,18 @@ use portolan_config as config;
 
 use crate::translate;
 
-/// What a directive makes its member known by; none if it shares nothing.
+/// Returns the part of the member's configuration that identifies it across reloads, or `None` if
+/// clustering is disabled.
 pub(crate) fn identity(directive: &config::DockerCluster) -> Option<cluster::ClusterConfig> {
     directive.cluster.enabled.then(|| cluster::ClusterConfig {
         settings: cluster::ClusterSettings::default(),
-        // What names point to may change; what was advertised stays.
+        // The host addresses may change on reload without changing the advertised address.
         host_ips: Vec::new(),
         ..member_config(directive)
     })
 }
 
-/// What a `docker-cluster` directive says of its cluster.
+/// Builds the cluster configuration for a `docker-cluster` directive.
 pub(super) fn member_config(from: &config::DockerCluster) -> cluster::ClusterConfig {
     let cluster = &from.cluster;
     let secret = |secret: &config::ClusterSecret| match secret {

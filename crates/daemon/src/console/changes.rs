@@ -1,4 +1,4 @@
-//! The names that came and went last.
+//! The API's list of recently added and removed names.
 
 use portolan_console::{ListPage, NameChangeItem};
 
@@ -7,11 +7,8 @@ use super::parameters::ParameterError;
 use super::{Console, format_timestamp, parameters};
 use crate::change_log::ChangeLogEntry;
 
-// === impl Console ===
-
 impl Console {
-    /// Of the names that came and went last, newest first, those that the query of a URL asks
-    /// for.
+    /// Returns the requested page of recently added and removed names, newest first.
     pub(super) fn changes(&self, query: &str) -> Result<ListPage<NameChangeItem>, ParameterError> {
         let part = parameters::pagination(query)?;
         let changes = self.0.builder.change_log().last(usize::MAX);
@@ -26,7 +23,7 @@ impl Console {
     }
 }
 
-/// A change, on a host of that name.
+/// Converts a change log entry to its API form. `host` is the name of this host.
 pub(super) fn change_item(entry: &ChangeLogEntry, host: &str) -> NameChangeItem {
     NameChangeItem {
         id: entry.id,

@@ -1,4 +1,4 @@
-//! What happens, told as it happens.
+//! The API's stream of server-sent events.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,32 +13,28 @@ use super::parameters::ParameterError;
 use super::routes::json;
 use super::{Console, parameters};
 
-/// How often it is told whether all is well.
+/// The interval between `status` events.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Events that wait for a client that reads slowly. Behind them changes wait in the list of
-/// the last ones, where they are forgotten in time.
+/// The number of events buffered for a slow client. Further changes stay in the change log, which
+/// eventually drops them.
 const MAX_QUEUED_EVENTS: usize = 16;
 
-/// A client that listens.
+/// A client that is subscribed to the event stream.
 struct EventSubscriber {
-    /// What there is to tell.
     console: Console,
-    /// Which kinds of it the client wants.
+    /// The event kinds that the client subscribed to.
     kinds: BTreeSet<&'static str>,
-    /// The id of the last change that it was told.
+    /// The ID of the last change sent to the client.
     last_change_id: u64,
-    /// Where it hears.
     events: mpsc::Sender<StreamEvent>,
 }
 
-/// The client is gone.
+/// The error returned when the subscriber has disconnected.
 struct Disconnected;
 
-// === impl Console ===
-
 impl Console {
-    /// Tells a client of what happens from now on, or from where it has heard last.
+    /// Starts an event stream, which resumes after the client's `Last-Event-ID` if it sent one.
     pub(super) fn events(&self, request: &AdminRequest) -> Result<AdminResponse, ParameterError> {
         let kinds = parameters::event_kinds(&request.query)?;
         let count = *self.0.builder.change_log().count().borrow();
@@ -47,7 +43,7 @@ impl Console {
         let subscriber = EventSubscriber {
             console: self.clone(),
             kinds,
-            // An id that is still to come is of another process.
+            // An ID that has not been assigned yet comes from an earlier process.
             last_change_id: last.filter(|last| *last <= count).unwrap_or(count),
             events,
         };
@@ -58,13 +54,11 @@ impl Console {
     }
 }
 
-// === impl Listener ===
-
 impl EventSubscriber {
-    /// Tells what happens until the client is gone.
+    /// Sends events until the client disconnects.
     async fn run(mut self) {
         let mut count = self.console.0.builder.change_log().count();
-        // What it has missed is told at once.
+        // Send missed changes immediately.
         count.mark_changed();
         let mut ticks = tokio::time::interval(STATUS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -82,13 +76,12 @@ impl EventSubscriber {
         }
     }
 
-    /// Tells whether all is well.
     async fn send_status(&self) -> Result<(), Disconnected> {
         let status = self.console.status().await;
         self.send("status", None, &status).await
     }
 
-    /// Tells of the names that came and went since the last one.
+    /// Sends an event for each change since the last one sent.
     async fn send_changes(&mut self) -> Result<(), Disconnected> {
         let host = self.console.host();
         for entry in self
@@ -105,7 +98,7 @@ impl EventSubscriber {
         Ok(())
     }
 
-    /// Tells one thing, once the client has heard enough of what was before.
+    /// Sends one event, waiting for room in the client's queue.
     async fn send(
         &self,
         kind: &'static str,

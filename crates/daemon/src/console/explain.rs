@@ -1,4 +1,4 @@
-//! Why a name answers what it answers.
+//! The `explain` endpoint, which reports how a query is answered and why.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -11,13 +11,11 @@ use super::facts::CollectedFacts;
 use super::parameters::{ExplainParams, ParameterError};
 use super::{Console, parameters, problems, steps};
 
-/// Who asks over the socket of this host.
+/// The client address assumed for requests over the local socket.
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-// === impl Console ===
-
 impl Console {
-    /// Explains what a request asks for.
+    /// Traces the query described by the request's parameters and explains the result.
     pub(super) async fn explain(
         &self,
         request: &AdminRequest,
@@ -88,7 +86,8 @@ impl Console {
         })
     }
 
-    /// Where is written that a question has to be signed, if it has to be.
+    /// Returns the location of the `tsig` directive that requires this query to be signed, if there
+    /// is one.
     fn required_tsig_location(
         &self,
         trace: &QueryTrace,
@@ -100,8 +99,8 @@ impl Console {
         block.directive_location("tsig").filter(|_| is_wanted)
     }
 
-    /// How a question is answered at a listener; with what upstreams say if they are to be
-    /// asked.
+    /// Traces a query at a listener, and also queries the upstreams if `resolve` is set. Returns
+    /// `None` if no listener is open.
     async fn trace(
         &self,
         trace_request: &TraceRequest,
@@ -115,7 +114,7 @@ impl Console {
         Some(trace)
     }
 
-    /// Where is written who gets the zones of the block that answers, if anybody does.
+    /// Returns the location of the `transfer` directive in the answering block, if it has one.
     fn transfer_location(&self, trace: &QueryTrace) -> Option<String> {
         let layout = self.0.active_config.load();
         layout
@@ -123,7 +122,7 @@ impl Console {
             .directive_location("transfer")
     }
 
-    /// A listener as people name it: `:54`, `54` or `192.0.2.1:54`.
+    /// Finds the listener that `text` names: `:54`, `54` or `192.0.2.1:54`.
     fn listener(&self, text: &str) -> Result<ListenAddr, ParameterError> {
         let listeners = self.0.server.listeners();
         let is_match = |listener: &&ListenAddr| {

@@ -1,4 +1,5 @@
-//! What is known about a question, gathered from all who know something.
+//! Collects the facts that `explain` needs about a query from the table, the sources and the
+//! configuration.
 
 use std::sync::Arc;
 
@@ -21,46 +22,41 @@ use super::upstreams::failure;
 use super::{ConsoleState, display_name, elapsed_since, kubernetes, split, zones};
 use crate::active_config::{ActiveBlock, ConfigLayout};
 
-/// What was gathered about a question.
+/// The data collected to explain one query.
 pub(super) struct CollectedFacts {
-    /// What the cause is found by.
+    /// The input of the diagnosis.
     pub(super) facts: QueryFacts,
-    /// What the table has of the name, or of the wildcard that answers for it.
+    /// The table's rows for the name, or for the wildcard that matches it.
     pub(super) rows: Vec<AttributedRow>,
-    /// How large each layer is.
+    /// The size of each layer.
     pub(super) stats: TableStats,
-    /// The configuration in effect.
+    /// The active configuration.
     pub(super) layout: Arc<ConfigLayout>,
-    /// Why a publisher is not asked for the name, if it is not.
+    /// The reason to report if no publisher is requested to publish the name.
     pub(super) unpublished_reason: PublishState,
-    /// Whether an engine or a file did not tell in time.
+    /// Whether a Docker engine or file source failed to reply in time.
     is_incomplete: bool,
 }
 
-/// What is looked at for one question.
+/// The inputs from which the facts about one query are derived.
 struct FactCollector<'a> {
-    /// What the server is made of.
     shared: &'a ConsoleState,
-    /// The configuration in effect.
+    /// The active configuration.
     layout: &'a ConfigLayout,
-    /// The server block that answers.
+    /// The server block that handles the query, if any.
     block: Option<&'a ActiveBlock>,
-    /// The question.
     trace_request: &'a TraceRequest,
-    /// How it is answered.
+    /// The trace of the query through the server.
     trace: &'a QueryTrace,
-    /// What the table has of the name.
+    /// The table's rows for the name.
     rows: &'a [AttributedRow],
-    /// What engines and files say of it.
+    /// The containers and file lines that mention the name.
     source_matches: &'a SourceMatches,
-    /// The name of this host.
     host: &'a str,
 }
 
-// === impl Gathered ===
-
 impl CollectedFacts {
-    /// Gathers what is known about a question, which is answered as `trace` tells.
+    /// Collects the facts about a query that was answered as `trace` describes.
     pub(super) async fn collect(
         shared: &ConsoleState,
         host: String,
@@ -124,7 +120,7 @@ impl CollectedFacts {
         }
     }
 
-    /// What is missing, if something is.
+    /// Returns a note that the explanation may be incomplete, if a source did not reply in time.
     pub(super) fn incomplete_note(&self) -> Option<SecondaryCause> {
         self.is_incomplete.then(|| SecondaryCause {
             cause: "missing".to_owned(),
@@ -135,10 +131,8 @@ impl CollectedFacts {
     }
 }
 
-// === impl Gathering ===
-
 impl FactCollector<'_> {
-    /// What the answer and the table tell.
+    /// Derives the facts that follow from the trace and the table's rows.
     fn facts(&self) -> QueryFacts {
         let trace = self.trace;
         let config_ref = |name: &str| ConfigRef {
@@ -203,7 +197,8 @@ impl FactCollector<'_> {
         }
     }
 
-    /// The directives that lack `fallthrough` for the name, beside the one that decides.
+    /// Returns the directives, other than the deciding one, that also lack `fallthrough` for the
+    /// name.
     fn further_deciders(&self) -> Vec<&'static str> {
         let covers = |zones: &[Name]| {
             zones
@@ -223,8 +218,8 @@ impl FactCollector<'_> {
         plugins
     }
 
-    /// Corrects the facts where a zone answers. It has merged the rows of all layers, so the
-    /// answer tells whose are heard.
+    /// Adjusts the facts when a zone answers. The zone has merged the rows of all layers, so only
+    /// its answer shows which rows are served.
     fn adjust_for_zone(&self, zone: ZoneFacts, facts: &mut QueryFacts) {
         let answers = self.trace.answers();
         let rows = self.rows.iter().filter(|entry| {
@@ -274,7 +269,7 @@ impl FactCollector<'_> {
             (first.name != self.trace.effective_name).then(|| display_name(&first.name));
     }
 
-    /// What the client gets.
+    /// Returns the result that the client receives.
     fn client_result(&self) -> ClientResult {
         let qtype = self.trace_request.qtype;
         match &self.trace.result {
@@ -293,13 +288,14 @@ impl FactCollector<'_> {
         }
     }
 
-    /// What this server knows of the name.
+    /// Classifies the local data that this server has for the name.
     fn known(&self) -> LocalData {
         let local = &self.trace.local;
-        // A stage before them may have answered, and whoever comes behind has not.
+        // The layers did not answer if an earlier stage did, or if they passed the query to a later
+        // one.
         let mut layers = local.layers.iter();
         let is_local = layers.any(|layer| layer.plugin == self.trace.plugin);
-        // `k8s_gateway` has a layer and zones: within those, the zone has answered.
+        // `k8s_gateway` has both a layer and zones. Within its zones, the zone answers.
         let is_in_zone = self.trace.plugin == "k8s_gateway"
             && self
                 .block
@@ -321,21 +317,21 @@ impl FactCollector<'_> {
         }
     }
 
-    /// The rows that are served of the layer that answers.
+    /// Returns the served rows of the answering layer.
     fn served(&self) -> impl Iterator<Item = &AttributedRow> {
         let decider = self.trace.local.decider;
         let rows = self.rows.iter();
         rows.filter(move |entry| Some(entry.row.layer) == decider && entry.row.hidden.is_none())
     }
 
-    /// Whether a row is of the type asked for, or an alias.
+    /// Returns whether a row has the queried type or is a CNAME.
     fn matches_qtype(&self, row: &RowExplanation) -> bool {
         let (rtype, _) = type_and_value(&row.rdata);
         let qtype = self.trace.effective_type;
         rtype == "CNAME" || qtype == Rtype::ANY || rtype == qtype.to_string()
     }
 
-    /// Who says what is answered.
+    /// Returns the distinct owners of the records in the answer.
     fn owners(&self) -> Vec<RecordOwner> {
         let mut owners: Vec<RecordOwner> = Vec::new();
         for entry in self.served().filter(|entry| self.matches_qtype(&entry.row)) {
@@ -346,7 +342,8 @@ impl FactCollector<'_> {
         owners
     }
 
-    /// Who says something else and is not heard, and which directive comes before.
+    /// Returns the owner of a differing record that the answer shadows, and the directive that
+    /// takes precedence.
     fn shadowed(&self) -> Option<(RecordOwner, String)> {
         let answered: Vec<_> = self.served().map(|entry| &entry.row.rdata).collect();
         let decider = self.trace.local.decider?;
@@ -365,14 +362,15 @@ impl FactCollector<'_> {
         ))
     }
 
-    /// The wildcard that answers for the name.
+    /// Returns the wildcard that answers for the name, if any.
     fn wildcard(&self) -> Option<String> {
         let first = self.served().next()?;
         let is_other = first.name != self.trace.effective_name && first.name.is_wildcard();
         is_other.then(|| display_name(&first.name))
     }
 
-    /// Who almost has the name.
+    /// Returns the containers, file lines and rows that nearly provide the name, each with the
+    /// reason why it does not.
     fn near_misses(&self) -> Vec<NearMiss> {
         let mut suspects = Vec::new();
         for (layer, container_match) in &self.source_matches.containers {
@@ -391,7 +389,7 @@ impl FactCollector<'_> {
             }
         }
         for entry in self.rows.iter().filter(|entry| !is_mine(entry.row.layer)) {
-            // Containers and services of this host are witnesses.
+            // Containers and services on this host were already handled above.
             let is_local_container =
                 entry.owner.here && matches!(&*entry.owner.kind, "container" | "service");
             if !is_local_container
@@ -406,7 +404,8 @@ impl FactCollector<'_> {
         suspects
     }
 
-    /// That a layer is of another server block.
+    /// Returns the near-miss reason for a layer that belongs to another server block, or `None` if
+    /// the split is deliberate.
     fn other_block(&self, layer: LayerId) -> Option<NearMissReason> {
         let other = self
             .layout
@@ -428,7 +427,7 @@ impl FactCollector<'_> {
         (!is_exempt).then_some(NearMissReason::OtherBlock(config_ref))
     }
 
-    /// The owner that a container or service is.
+    /// Returns the owner description of a matching container or service.
     fn owner_of(&self, container_match: &ContainerMatch) -> RecordOwner {
         let (id, name) = (
             Arc::clone(&container_match.id),
@@ -440,7 +439,7 @@ impl FactCollector<'_> {
         )
     }
 
-    /// Why a publisher is not asked for the name, if it is not.
+    /// Returns the reason to report if no publisher is requested to publish the name.
     fn unpublished_reason(&self) -> PublishState {
         let mislabeled = self
             .source_matches
@@ -458,7 +457,8 @@ impl FactCollector<'_> {
         }
     }
 
-    /// Why a container has the name almost that a source with that layer sees.
+    /// Returns the reason why a matching container in `layer` does not provide the name, or `None`
+    /// if there is nothing to report.
     fn near_miss_reason(
         &self,
         layer: LayerId,
@@ -511,7 +511,7 @@ impl FactCollector<'_> {
         })
     }
 
-    /// Looks for who had the name, and for names that are like it.
+    /// Adds the previous owner of the name and similar existing names to the facts.
     async fn add_history_and_similar_names(&self, listing: RowListing, facts: &mut QueryFacts) {
         let name = self.trace.effective_name.clone();
         facts.former_owner = self

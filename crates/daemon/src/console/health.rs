@@ -1,4 +1,4 @@
-//! Whether all is well, and the figures that go with it.
+//! The server's status summary and its statistics.
 
 use portolan_cluster::MemberStatus;
 use portolan_console::{ServerStatus, StatusOverview};
@@ -12,15 +12,14 @@ use super::upstreams::upstreams;
 use super::{Console, elapsed_since, format_timestamp, problems};
 use crate::version;
 
-// === impl Console ===
-
 impl Console {
-    /// Whether all is well.
+    /// Returns the server's current status.
     pub(super) async fn status(&self) -> ServerStatus {
         self.status_with_details().await.0
     }
 
-    /// Whether all is well, and what that is made of.
+    /// Returns the server's status, with the name counts and upstream states that it was computed
+    /// from.
     pub(super) async fn status_with_details(
         &self,
     ) -> (ServerStatus, NameCounts, Vec<UpstreamStatus>) {
@@ -93,7 +92,7 @@ impl Console {
         (status, name_counts, upstreams)
     }
 
-    /// The series of some families: see [`series`].
+    /// Returns the series of the named metric families; see [`series`].
     pub(super) fn series<const N: usize>(&self, names: &[&str; N]) -> [Vec<(String, u64)>; N] {
         series(&self.0.metrics, names)
     }

@@ -1,4 +1,4 @@
-//! Why a record is not answered. The routing and the stages that serve queries decide that.
+//! Determines why a record is not served, using the same routing and stages that serve queries.
 
 use portolan_console::ZoneState;
 use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
@@ -20,10 +20,8 @@ pub(super) struct RowsOfName<'a> {
     pub(super) all: &'a [RowExplanation],
 }
 
-// === impl Rows ===
-
 impl RowsOfName<'_> {
-    /// Returns why no server block answers with a row.
+    /// Returns the reason why no server block answers with a row, or `None` if one does.
     pub(super) fn for_all_blocks(
         self,
         layout: &ConfigLayout,
@@ -153,7 +151,7 @@ fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'sta
     Some(combined)
 }
 
-/// Why a row is hidden by others of its own layer.
+/// Returns the reason why a row is hidden within its own layer, if it is.
 fn in_layer(row: &RowExplanation) -> Option<&'static str> {
     row.hidden.map(|reason| match reason {
         HiddenReason::CnameBesideOtherData => "beside_other_data",
@@ -161,12 +159,11 @@ fn in_layer(row: &RowExplanation) -> Option<&'static str> {
         HiddenReason::Down => "check_fails",
         HiddenReason::NoAddress => "no_address",
         HiddenReason::RrsetFull => "too_many",
-        // What else there may be is about containers that do not run.
+        // The remaining reasons all concern containers that are not running.
         _ => "down",
     })
 }
 
-/// Whether a zone has a record.
 fn zone_contains(zone: &Zone, name: &Name, value: &Rdata) -> bool {
     contains(zone.rrset(name, value.rtype()), value)
 }

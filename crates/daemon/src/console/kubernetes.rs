@@ -1,4 +1,4 @@
-//! What people are told of Kubernetes: clusters that are away, objects that are left out.
+//! The Kubernetes part of the console: unreachable clusters and skipped objects.
 
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ use portolan_table::{NameCounts, SourceGroup};
 use super::owner::owner;
 use crate::active_config::{ActiveBlock, ConfigLayout};
 
-/// Adds the objects that have the name of a question and give it no record.
+/// Adds facts about the Kubernetes objects that match the queried name but produce no record for
+/// it.
 pub(super) fn add_facts(
     layout: &ConfigLayout,
     block: &ActiveBlock,
@@ -58,12 +59,12 @@ pub(super) fn add_facts(
     facts.near_misses.append(&mut published);
 }
 
-/// Whether names come from Kubernetes, and from no engine.
+/// Returns whether the configuration has Kubernetes sources and no Docker source.
 pub(super) fn replaces_docker(layout: &ConfigLayout) -> bool {
     !layout.has_docker() && handles(layout).next().is_some()
 }
 
-/// What keeps clusters from being followed, each once.
+/// Returns the errors that prevent watching the Kubernetes clusters, without duplicates.
 fn source_errors(layout: &ConfigLayout) -> Vec<KubernetesFailure> {
     let mut all: Vec<KubernetesFailure> = Vec::new();
     for error in handles(layout).flat_map(|it| errors_of(it)) {
@@ -77,7 +78,7 @@ fn source_errors(layout: &ConfigLayout) -> Vec<KubernetesFailure> {
     all
 }
 
-/// The clusters as sources of names.
+/// Returns a source list entry for each Kubernetes cluster.
 pub(super) fn sources(layout: &ConfigLayout, name_counts: &NameCounts) -> Vec<SourceItem> {
     let (errors, mut items) = (source_errors(layout), Vec::<SourceItem>::new());
     for cluster in handles(layout).map(|it| it.cluster()) {
@@ -105,7 +106,8 @@ pub(super) fn sources(layout: &ConfigLayout, name_counts: &NameCounts) -> Vec<So
     items
 }
 
-/// Adds the owners of an answer that have lost its addresses.
+/// Records which owners of the answer have lost their addresses, so that the answer is only held
+/// temporarily.
 fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
     let mut values = facts.aliases.clone();
     if let ClientResult::Response {
@@ -122,7 +124,8 @@ fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
     }
 }
 
-/// Which objects a directive lists, if it was told.
+/// Describes the `resources` and `namespaces` limits of a directive, or returns `None` if it has
+/// none.
 fn describe_scope(config: &KubernetesConfig) -> Option<String> {
     let mut limits = Vec::new();
     if let Some(kinds) = &config.resources {
@@ -135,7 +138,7 @@ fn describe_scope(config: &KubernetesConfig) -> Option<String> {
     (!limits.is_empty()).then(|| format!("k8s_gateway lists only {}.", limits.join(" in ")))
 }
 
-/// The sources of all `k8s_gateway` directives.
+/// Returns the source handles of all `k8s_gateway` directives.
 fn handles(layout: &ConfigLayout) -> impl Iterator<Item = &Arc<KubernetesHandle>> {
     layout
         .sources
@@ -143,7 +146,7 @@ fn handles(layout: &ConfigLayout) -> impl Iterator<Item = &Arc<KubernetesHandle>
         .filter_map(|it| it.inspector.kubernetes())
 }
 
-/// What keeps one source from following its cluster.
+/// Returns the errors that prevent one source from watching its cluster.
 fn errors_of(handle: &KubernetesHandle) -> impl Iterator<Item = KubernetesFailure> {
     handle.errors().into_iter().map(|source_error| {
         let (forbidden, detail) = match source_error {

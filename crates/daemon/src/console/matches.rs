@@ -1,4 +1,4 @@
-//! What engines and files say of a name when they are asked.
+//! Searches Docker engines and files on demand for entries that mention a name.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,38 +17,37 @@ use super::rows::AttributedRow;
 use crate::active_config::{ActiveBlock, ConfigLayout};
 use crate::source::SourceInspector;
 
-/// What engines and files say of a name.
+/// The containers, hosts file lines and Traefik routers that mention a name.
 #[derive(Default)]
 pub(super) struct SourceMatches {
-    /// Containers that have it, or almost, and the layer of their source.
+    /// The containers that have or nearly have the name, each with the layer of its source.
     pub(super) containers: Vec<(LayerId, ContainerMatch)>,
-    /// Lines of hosts files that have it, or almost, and the layer of their source.
+    /// The hosts file lines that have or nearly have the name, each with the layer of its source.
     pub(super) lines: Vec<(LayerId, HostsLineMatch)>,
-    /// Whether somebody did not tell in time.
+    /// Whether a source failed to reply within `REPLY_TIMEOUT`.
     pub(super) is_incomplete: bool,
-    /// Routers of Traefik's files that are for it, by file.
+    /// The Traefik routers that match the name, each with the path of its file.
     routers: Vec<(Arc<str>, String)>,
-    /// Whom the files are of.
+    /// The source of each layer, used to map a matching file to its directive.
     inspectors: Vec<(LayerId, SourceInspector)>,
 }
 
-/// What one of them says.
+/// The reply of one source to a search for a name.
 enum SourceReply {
-    /// An engine; nothing if it cannot be asked.
+    /// The matching containers of an engine, or `None` if the engine is unreachable.
     Containers(LayerId, Option<Vec<ContainerMatch>>),
-    /// Hosts files.
+    /// The matching lines of hosts files.
     Lines(LayerId, Vec<HostsLineMatch>),
-    /// A file of Traefik's.
+    /// The path of a Traefik file and its matching router, if any.
     Router(Arc<str>, Option<String>),
 }
 
-/// How long people wait for engines and files.
+/// The time to wait for all engines and files to reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-// === impl Witnesses ===
-
 impl SourceMatches {
-    /// Asks everybody at once; of Traefik's files those that say something of the name.
+    /// Searches all sources concurrently. Only those Traefik files are read that provide a row for
+    /// the name.
     pub(super) async fn search(name: &Name, layout: &ConfigLayout, held: &[AttributedRow]) -> Self {
         let mut searches = JoinSet::new();
         for source in &layout.sources {
@@ -109,7 +108,7 @@ impl SourceMatches {
                     Ok(SourceReply::Router(path, router)) => {
                         matches.routers.extend(router.map(|router| (path, router)));
                     }
-                    // That an engine is away is told in other words.
+                    // An unreachable engine is reported separately.
                     Ok(SourceReply::Containers(_, None)) | Err(_) => {}
                 }
             }
@@ -119,8 +118,8 @@ impl SourceMatches {
         matches
     }
 
-    /// Adds to the owner of a name what only the container or file itself tells: the label,
-    /// the line, the router.
+    /// Adds the details to `owner` that only the container or file knows: the label, the line or
+    /// the router.
     pub(super) fn complete_owner(&self, row: &RowExplanation, owner: &mut RecordOwner) {
         match &row.source {
             RecordSource::Container { id, .. } | RecordSource::Service { id, .. } => {
@@ -156,7 +155,7 @@ impl SourceMatches {
         }
     }
 
-    /// Where the engines of a block may have names that are not read.
+    /// Returns hints about names that the block's engines may have but are not configured to read.
     pub(super) fn unread_hints(&self, block: Option<&ActiveBlock>) -> Vec<String> {
         let hint = |(layer, container_match): &(LayerId, ContainerMatch)| {
             let text = match container_match.reason {
@@ -175,7 +174,7 @@ impl SourceMatches {
         self.containers.iter().filter_map(hint).collect()
     }
 
-    /// The owner that a line is, of a source with that layer.
+    /// Returns the owner description of a hosts line in `layer`.
     pub(super) fn line_owner(
         &self,
         layer: LayerId,
@@ -196,7 +195,7 @@ impl SourceMatches {
         owner
     }
 
-    /// Tells where a line stands that is in the configuration itself.
+    /// Sets `owner` to the file and line of a hosts entry that is written in the configuration.
     fn locate_inline_entry(&self, layer: LayerId, line: &HostsLineMatch, owner: &mut RecordOwner) {
         let config = self
             .inspectors
@@ -207,7 +206,7 @@ impl SourceMatches {
             });
         let inline = |config: &Arc<HostsConfig>| {
             let line = config.inline.get(line.number.checked_sub(1)?)?;
-            // File, line and column.
+            // The position has the form `file:line:column`.
             let (file_and_line, _) = line.position.rsplit_once(':')?;
             let (file, line) = file_and_line.rsplit_once(':')?;
             Some((file.to_owned(), line.parse::<usize>().ok()?))

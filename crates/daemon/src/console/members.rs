@@ -1,4 +1,4 @@
-//! The members of the cluster, as `/members` tells them, and as a list of the API.
+//! The API's list of cluster members, in the same form as `/members`.
 
 use std::time::SystemTime;
 
@@ -10,10 +10,8 @@ use super::parameters::ParameterError;
 use super::{Console, ConsoleState, is_forward_name, parameters};
 use crate::change_log::ChangeLogEntry;
 
-// === impl Console ===
-
 impl Console {
-    /// The members that the query of a URL asks for.
+    /// Returns the requested page of cluster members.
     pub(super) fn members(&self, query: &str) -> Result<ListPage<MemberStatus>, ParameterError> {
         let part = parameters::pagination(query)?;
         let members = self.0.clusters.members();
@@ -21,15 +19,15 @@ impl Console {
         list.ok_or_else(parameters::stale_cursor)
     }
 
-    /// How many names of a member went last, and when, if that is not long ago. Names of
-    /// addresses do not count.
+    /// Returns how many forward names of a member were most recently removed, and when. Returns
+    /// `None` if the change log no longer covers the whole removal.
     pub(super) fn withdrawn(&self, id: &str) -> Option<(usize, SystemTime)> {
         let of_member = |entry: &ChangeLogEntry| match &entry.change.source {
             RecordSource::Remote { member, .. } => **member == *id,
             _ => false,
         };
         let changes = self.0.builder.change_log().last(usize::MAX);
-        // More of its names may have gone than are remembered.
+        // The member may have lost more names than the change log holds.
         let oldest = changes.get(MAX_NAME_CHANGES - 1);
         if oldest.is_some_and(|entry| of_member(entry) && !entry.change.is_added) {
             return None;
@@ -43,7 +41,7 @@ impl Console {
     }
 }
 
-/// Whether a source is of a member that is away.
+/// Returns whether `source` belongs to a cluster member that is not alive.
 pub(super) fn is_member_unreachable(shared: &ConsoleState, source: &RecordSource) -> bool {
     let RecordSource::Remote { member, .. } = source else {
         return false;

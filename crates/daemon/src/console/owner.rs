@@ -1,9 +1,9 @@
-//! Who says something, as people are told.
+//! Converts record sources into the owner descriptions shown to users.
 
 use portolan_console::RecordOwner;
 use portolan_table::RecordSource;
 
-/// The owner that a source of the table is, on a host of that name.
+/// Returns the owner description of a table source. `host` is the name of this host.
 pub(super) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
     let here = RecordOwner {
         host: host.to_owned(),
@@ -34,7 +34,7 @@ pub(super) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
         },
         RecordSource::Container { member, id, name }
         | RecordSource::Service { member, id, name } => {
-            // An engine elsewhere is known by its address.
+            // A remote engine is identified by its address.
             let elsewhere = member.split_once("://").filter(|(kind, _)| *kind != "unix");
             let elsewhere = elsewhere.map(|(_, address)| address.to_owned());
             let is_service = matches!(source, RecordSource::Service { .. });
@@ -50,7 +50,7 @@ pub(super) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
         RecordSource::Remote {
             member, caption, ..
         } => remote_owner(member, &caption.0),
-        // What else there may be has no name that people know.
+        // The remaining sources have no user-visible name.
         _ => RecordOwner {
             kind: "config".to_owned(),
             ..here
@@ -58,7 +58,7 @@ pub(super) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
     }
 }
 
-/// The owner that another member describes: `container web (3f2a9c1b7e44) on attic`.
+/// Parses the caption sent by another member, such as `container web (3f2a9c1b7e44) on attic`.
 fn remote_owner(member: &str, caption: &str) -> RecordOwner {
     let host = member.rsplit_once('#').map_or(member, |(name, _)| name);
     let what = caption.strip_suffix(&format!(" on {host}"));

@@ -1,4 +1,4 @@
-//! The page: the same that the API says, for people with a browser.
+//! The console's HTML pages, which present the same data as the API.
 
 use std::collections::BTreeMap;
 
@@ -17,16 +17,13 @@ use super::traffic::CHART_SPAN;
 use super::upstreams::describe_state;
 use super::{Console, display_name, elapsed_since, is_forward_name, parameters, zones};
 
-/// How many changes are drawn.
+/// The maximum number of changes marked on the chart.
 const MAX_MARKERS: usize = 64;
 
-/// How many files and zones have a line of their own.
+/// The maximum number of files and zones listed individually on the home page.
 const MAX_SOURCE_LINES: usize = 12;
 
-// === impl Console ===
-
 impl Console {
-    /// The first page.
     pub(super) async fn home_page(&self) -> AdminResponse {
         let (status, name_counts, upstreams) = self.status_with_details().await;
         let host = &status.host;
@@ -63,7 +60,7 @@ impl Console {
             if home.changes.len() >= MAX_CHANGES {
                 continue;
             }
-            // The page is about hosts: this one has a name as well.
+            // The page lists changes by host, so this host is shown by name too.
             let owner = RecordOwner {
                 here: false,
                 ..owner(&entry.change.source, host)
@@ -82,7 +79,7 @@ impl Console {
         AdminResponse::Page(home_page(&status, &home))
     }
 
-    /// The page of an explanation; the first one if there is no question.
+    /// Renders the explanation page, or a "bad request" response if the parameters are invalid.
     pub(super) async fn explain_page(&self, request: &AdminRequest) -> AdminResponse {
         match self.explain(request).await {
             Ok(explanation) => AdminResponse::Page(explain_page(&self.host(), &explanation)),
@@ -90,13 +87,13 @@ impl Console {
         }
     }
 
-    /// The page of a list of records.
+    /// Renders the page that lists records.
     pub(super) async fn records_page(&self, request: &AdminRequest) -> AdminResponse {
         let mut filter = match parameters::record_filter(&request.query) {
             Ok(filter) => filter,
             Err(ParameterError { detail, .. }) => return AdminResponse::BadRequest(detail),
         };
-        // Whoever wants to see them says so: there may be more of them than of names.
+        // Reverse records are listed only on request, because they may outnumber the forward names.
         filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
         let text = filter.text.clone().unwrap_or_default();
         let rtype = filter.rtype.clone().unwrap_or_default();
@@ -104,7 +101,8 @@ impl Console {
         AdminResponse::Page(records_page(&self.host(), &list, &text, &rtype))
     }
 
-    /// Where names come from: this host first, then other members, then files.
+    /// Returns a label and a summary for each source of names: this host first, then other members,
+    /// then files and zones.
     fn source_lines(&self, name_counts: &NameCounts) -> Vec<(String, String)> {
         let mut here = 0;
         let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
@@ -170,7 +168,7 @@ impl Console {
     }
 }
 
-/// An upstream in a line.
+/// Converts an upstream's state to its line on the home page.
 fn upstream_line(upstream: &UpstreamStatus) -> UpstreamLine {
     UpstreamLine {
         address: upstream.address.trim_end_matches(":53").to_owned(),

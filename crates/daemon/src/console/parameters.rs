@@ -1,4 +1,4 @@
-//! What the query of a URL asks for.
+//! Parses and validates the query strings of API requests.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,46 +8,42 @@ use portolan_proto::{Name, Rtype};
 
 use crate::url::unescaped;
 
-/// What is wrong with a query.
+/// An invalid or missing parameter in a query string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ParameterError {
-    /// The parameter; none if one is missing.
+    /// The name of the offending parameter, or `None` if no given parameter is at fault.
     pub(super) parameter: Option<String>,
-    /// What is wrong.
+    /// The error message for the client.
     pub(super) detail: String,
 }
 
-/// What is to be explained.
+/// The parameters of an `explain` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ExplainParams {
-    /// The name.
     pub(super) name: Name,
-    /// The type.
     pub(super) rtype: Rtype,
-    /// Whose question it would be; none for that of whoever asks.
+    /// The client address to simulate, or `None` for the requester's own.
     pub(super) client: Option<IpAddr>,
-    /// The listener, as typed; none for the first.
+    /// The listener as the user typed it, or `None` for the first listener.
     pub(super) to: Option<String>,
-    /// Whether upstreams are to be asked.
+    /// Whether to query the upstreams as well.
     pub(super) resolve: bool,
 }
 
-/// Items that a part of a list has unless told otherwise.
+/// The default page size of a list.
 const DEFAULT_LIMIT: usize = 100;
 
-/// Most items of a part.
+/// The maximum page size of a list.
 const MAX_LIMIT: usize = 1_000;
 
-/// Longest value of a parameter, in octets: the longest name, each octet escaped.
+/// The maximum length of a parameter value in octets: enough for the longest name with every octet
+/// escaped.
 const MAX_VALUE_LEN: usize = 1_100;
 
-/// The kinds of events that may be asked for.
+/// The event kinds that a client can subscribe to.
 const EVENT_KINDS: [&str; 2] = ["status", "change"];
 
-// === impl Fault ===
-
 impl ParameterError {
-    /// Something wrong with a parameter.
     pub(super) fn new(parameter: &str, detail: impl Into<String>) -> Self {
         Self {
             parameter: Some(parameter.to_owned()),
@@ -56,12 +52,12 @@ impl ParameterError {
     }
 }
 
-/// Checks that this endpoint takes no parameters.
+/// Rejects any parameter, for endpoints that accept none.
 pub(super) fn expect_none(query: &str) -> Result<(), ParameterError> {
     for_each_parameter(query, &[], |_, _| Ok(()))
 }
 
-/// Reads the name of a publisher.
+/// Parses the `name` parameter that selects a publisher.
 pub(super) fn publisher(query: &str) -> Result<String, ParameterError> {
     let mut name = String::new();
     for_each_parameter(query, &["name"], |_, value| {
@@ -71,7 +67,7 @@ pub(super) fn publisher(query: &str) -> Result<String, ParameterError> {
     Ok(name)
 }
 
-/// Reads which part of a list is wanted.
+/// Parses the pagination parameters `limit` and `after`.
 pub(super) fn pagination(query: &str) -> Result<PageRequest, ParameterError> {
     let mut part = PageRequest {
         after: None,
@@ -87,7 +83,7 @@ pub(super) fn pagination(query: &str) -> Result<PageRequest, ParameterError> {
     Ok(part)
 }
 
-/// Reads which kinds of events are wanted.
+/// Parses the `only` parameter, which selects event kinds. The default is all kinds.
 pub(super) fn event_kinds(query: &str) -> Result<BTreeSet<&'static str>, ParameterError> {
     let mut kinds = BTreeSet::from(EVENT_KINDS);
     for_each_parameter(query, &["only"], |_, value| {
@@ -101,7 +97,7 @@ pub(super) fn event_kinds(query: &str) -> Result<BTreeSet<&'static str>, Paramet
     Ok(kinds)
 }
 
-/// That the item is not there any more that a part of a list was to begin behind.
+/// Returns the error for an `after` cursor whose item no longer exists.
 pub(super) fn stale_cursor() -> ParameterError {
     ParameterError::new(
         "after",
@@ -109,7 +105,7 @@ pub(super) fn stale_cursor() -> ParameterError {
     )
 }
 
-/// Reads which records are wanted.
+/// Parses the filter of a `records` request.
 pub(super) fn record_filter(query: &str) -> Result<RecordFilter, ParameterError> {
     let mut filter = RecordFilter {
         limit: DEFAULT_LIMIT,
@@ -134,7 +130,7 @@ pub(super) fn record_filter(query: &str) -> Result<RecordFilter, ParameterError>
     Ok(filter)
 }
 
-/// Reads what is to be explained.
+/// Parses the parameters of an `explain` request.
 pub(super) fn explain_params(query: &str) -> Result<ExplainParams, ParameterError> {
     let (mut target, mut kind, mut client, mut to, mut resolve) = (None, None, None, None, false);
     let known = ["name", "type", "client", "to", "resolve"];
@@ -169,8 +165,8 @@ pub(super) fn explain_params(query: &str) -> Result<ExplainParams, ParameterErro
     })
 }
 
-/// Reads a name, and the type that is asked for unless told otherwise. An address means its
-/// reverse name; of a URL the host counts.
+/// Parses a name and returns it with its default query type. An IP address yields its reverse name,
+/// and a URL yields its host.
 fn name(text: &str) -> Result<(Name, Rtype), String> {
     let text = text.trim();
     let rest = text.split_once("://").map_or(text, |(_, rest)| rest);
@@ -187,14 +183,13 @@ fn name(text: &str) -> Result<(Name, Rtype), String> {
     Ok((name, Rtype::A))
 }
 
-/// Reads how many items there are at most.
+/// Parses a page size between 1 and `MAX_LIMIT`.
 fn limit(text: &str) -> Result<usize, String> {
     let limit = text.parse().ok();
     let limit = limit.filter(|limit| (1..=MAX_LIMIT).contains(limit));
     limit.ok_or_else(|| format!("{text:?} is not a number from 1 to {MAX_LIMIT}"))
 }
 
-/// Reads a type.
 fn rtype(text: &str) -> Result<Rtype, String> {
     let upper = text.to_ascii_uppercase();
     upper
@@ -202,8 +197,8 @@ fn rtype(text: &str) -> Result<Rtype, String> {
         .map_err(|_| format!("{text:?} is not a record type, such as A or TYPE65"))
 }
 
-/// Hands each parameter to `take`, which says what is wrong with it. Each is one of `known`, and
-/// is there once.
+/// Decodes each parameter and passes it to `visit`, which may reject it with a message. Fails on a
+/// parameter that is repeated or not in `known`.
 pub(super) fn for_each_parameter(
     query: &str,
     known: &[&str],
@@ -224,7 +219,7 @@ pub(super) fn for_each_parameter(
             return Err(ParameterError::new(key, "is given twice"));
         }
         seen.push(key);
-        // Forms write a space like this.
+        // HTML forms encode a space as `+`.
         let value = unescaped(&value.replace('+', " "));
         let value = value.filter(|value| value.len() <= MAX_VALUE_LEN);
         let value = value.ok_or_else(|| ParameterError::new(key, "cannot be read"))?;

@@ -1,4 +1,4 @@
-//! Pools and checks in the API.
+//! Pools and health checks in the API.
 
 use portolan_console::{Explanation, ListPage, PoolHostItem, PoolItem, PoolTargetItem};
 use portolan_docker::FailingCheck;
@@ -10,12 +10,10 @@ use super::parameters::ParameterError;
 use super::{Console, parameters};
 use crate::active_config::ConfigLayout;
 
-// === impl Console ===
-
 impl Console {
-    /// The pools that the query of a URL asks for.
+    /// Returns the requested page of pools.
     pub(super) fn pools(&self, query: &str) -> Result<ListPage<PoolItem>, ParameterError> {
-        // Pools of several blocks may have one name, so they go by their places.
+        // Pools in different blocks may share a name, so the cursor is the index.
         let all = self.pool_items().enumerate().collect();
         let list = ListPage::paginate(all, &parameters::pagination(query)?, |(index, _)| {
             index.to_string()
@@ -28,7 +26,7 @@ impl Console {
         })
     }
 
-    /// All pools, then the containers whose checks fail.
+    /// Returns all pools, followed by the containers whose health checks fail.
     fn pool_items(&self) -> impl Iterator<Item = PoolItem> {
         let failing = failing_checks(&self.0.active_config.load());
         let containers: Vec<_> = failing
@@ -44,7 +42,8 @@ impl Console {
     }
 }
 
-/// Adds what health and the public address have to do with an answer.
+/// Extends an explanation with the effect that health checks and the public address have on the
+/// answer.
 pub(super) fn explain(
     explanation: Explanation,
     collected: &CollectedFacts,
@@ -105,7 +104,7 @@ pub(super) fn explain(
     }
 }
 
-/// A pool as people are told.
+/// Converts a pool's status to its API form.
 fn pool_item(pool: PoolStatus) -> PoolItem {
     let targets = pool
         .targets
@@ -133,7 +132,7 @@ fn pool_item(pool: PoolStatus) -> PoolItem {
     }
 }
 
-/// The checks of containers that fail on this server.
+/// Returns the container health checks that fail on this server.
 fn failing_checks(layout: &ConfigLayout) -> Vec<FailingCheck> {
     layout
         .sources
@@ -142,7 +141,8 @@ fn failing_checks(layout: &ConfigLayout) -> Vec<FailingCheck> {
         .collect()
 }
 
-/// The failing checks of one container as people are told.
+/// Converts the failing checks of one container to a pool entry of the API. Returns `None` if
+/// `checks` is empty.
 fn container_item(checks: &[FailingCheck]) -> Option<PoolItem> {
     let targets = checks.iter().map(|check| PoolTargetItem {
         address: check.address.to_string(),

@@ -34,7 +34,7 @@ pub(super) fn affecting(
     if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|kept| kept.is_failure) {
         reached.push("forward");
     }
-    // It is not a step, but it orders the addresses of every answer.
+    // `loadbalance` is not a step, but it orders the addresses of every answer.
     let block = trace.block.as_ref().and_then(|block| layout.block(block));
     if block.is_some_and(|block| block.directive_location("loadbalance").is_some()) {
         reached.push("loadbalance");

@@ -8,10 +8,8 @@ use super::parameters::ParameterError;
 use super::{Console, parameters};
 use crate::publish::ZoneReport;
 
-// === impl Console ===
-
 impl Console {
-    /// The zones of publishers that the query of a URL asks for.
+    /// Returns the requested page of the publishers' zones.
     pub(super) fn published(&self, query: &str) -> Result<ListPage<ZoneReport>, ParameterError> {
         let part = parameters::pagination(query)?;
         let key = |report: &ZoneReport| format!("{} {}", report.publisher, report.zone);
@@ -19,7 +17,7 @@ impl Console {
             .ok_or_else(parameters::stale_cursor)
     }
 
-    /// Takes over the existing records of the name in the query.
+    /// Takes over the existing records of the name given in the query string.
     pub(super) async fn take_over(
         &self,
         query: &str,
@@ -40,7 +38,8 @@ impl Console {
         })
     }
 
-    /// Lets the publisher that the query names delete the names that it holds.
+    /// Allows the publisher named in the query string to carry out the deletions that it is holding
+    /// back.
     pub(super) fn confirm(&self, query: &str) -> Result<Value, ParameterError> {
         let name = parameters::publisher(query)?;
         match self.0.publishers.confirm(&name) {
@@ -53,7 +52,7 @@ impl Console {
     }
 }
 
-/// Reads the name to take over, and the publisher if only one is meant.
+/// Parses the name to take over and the optional publisher to restrict the takeover to.
 fn takeover_parameters(query: &str) -> Result<(Name, Option<String>), ParameterError> {
     let (mut name, mut publisher) = (None, None);
     parameters::for_each_parameter(query, &["name", "publisher"], |key, value| {

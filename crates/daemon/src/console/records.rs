@@ -1,4 +1,4 @@
-//! All that sources say, page by page.
+//! The paginated list of all records from all sources.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,10 +15,9 @@ use super::zone_records::ZoneRecords;
 use super::{Console, parameters};
 use crate::active_config::ConfigLayout;
 
-// === impl Console ===
-
 impl Console {
-    /// The records that a request asks for, unless the client has them already.
+    /// Returns the requested records with an entity tag, or "not modified" if the client's tag is
+    /// current.
     pub(super) async fn tagged_records(&self, request: &AdminRequest) -> AdminResponse {
         let filter = match parameters::record_filter(&request.query) {
             Ok(filter) => filter,
@@ -37,7 +36,8 @@ impl Console {
         }
     }
 
-    /// Tells apart what is said of different revisions, by processes and configurations.
+    /// Returns the entity tag for a table revision. The tag also changes with the process, the
+    /// configuration and the zones.
     fn entity_tag(&self, revision: u64) -> String {
         let millis = |time: Option<SystemTime>| {
             let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
@@ -49,7 +49,7 @@ impl Console {
         format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
     }
 
-    /// The records that are wanted.
+    /// Returns the page of records that match `filter`.
     pub(super) async fn records(&self, filter: RecordFilter) -> ListPage<RecordItem> {
         let host = self.host();
         let layout = self.0.active_config.load().clone();
@@ -57,18 +57,18 @@ impl Console {
             return RecordPageBuilder::new(&filter).finish();
         };
         let snapshot = self.0.server.table().load_full();
-        // It takes tens of milliseconds among a hundred thousand names: the other endpoints
-        // do not wait for that.
+        // This takes tens of milliseconds for 100,000 names, so it must not block the other
+        // endpoints.
         let page = tokio::task::spawn_blocking(move || {
             build_page(&listing, &snapshot, &filter, &layout, &host)
         });
-        // It has no way to fail.
+        // The task is not expected to fail.
         let nothing = || RecordPageBuilder::new(&RecordFilter::default()).finish();
         page.await.unwrap_or_else(|_| nothing())
     }
 }
 
-/// The records of a survey and of the zones that a filter takes.
+/// Builds the page of table rows and zone records that match `filter`.
 fn build_page(
     listing: &RowListing,
     snapshot: &TableSnapshot,
@@ -116,7 +116,7 @@ fn build_page(
     records.finish()
 }
 
-/// One row of the table, as people are told.
+/// Converts a table row to its API form.
 pub(super) fn api_row(
     name: &Name,
     row: &RowExplanation,
@@ -137,7 +137,7 @@ pub(super) fn api_row(
     }
 }
 
-/// Type and value of a record of the table.
+/// Returns the type and the value of a table record as text.
 pub(super) fn type_and_value(rdata: &Rdata) -> (&'static str, String) {
     match rdata {
         Rdata::A(address) => ("A", address.to_string()),

@@ -1,4 +1,4 @@
-//! What is found at which path.
+//! The HTTP routes of the console and the API.
 
 use std::future::ready;
 use std::pin::Pin;
@@ -12,13 +12,11 @@ use serde::Serialize;
 use super::parameters::ParameterError;
 use super::{Console, parameters};
 
-/// What tells people something.
+/// A boxed future that produces an HTTP response.
 type ResponseFuture = Pin<Box<dyn Future<Output = AdminResponse> + Send>>;
 
-// === impl Console ===
-
 impl Console {
-    /// The pages, and the API below `/api/v1/`.
+    /// Returns the routes of the pages and of the API under `/api/v1/`.
     pub(crate) fn routes(&self) -> Vec<AdminRoute> {
         let endpoint = |path, handle| route(path, self.handler(handle));
         vec![
@@ -110,13 +108,13 @@ impl Console {
         ]
     }
 
-    /// Tells people something at each request.
+    /// Wraps a function as a request handler that receives a clone of this console.
     fn handler(&self, handle: fn(Self, AdminRequest) -> ResponseFuture) -> RouteHandler {
         let console = self.clone();
         RouteHandler::for_request(move |request| handle(console.clone(), request))
     }
 
-    /// Forgets names of the cache.
+    /// Removes the names given in the query string from the caches.
     fn flush(&self, query: &str) -> AdminResponse {
         match self.0.caches.flush(query) {
             Ok(report) => AdminResponse::Json(report),
@@ -125,10 +123,8 @@ impl Console {
     }
 }
 
-// === impl Fault ===
-
 impl ParameterError {
-    /// The same for programs.
+    /// Converts the error to the API's "bad parameter" response.
     pub(super) fn into_response(self) -> AdminResponse {
         let Self { parameter, detail } = self;
         AdminResponse::BadParameter {
@@ -138,7 +134,7 @@ impl ParameterError {
     }
 }
 
-/// What may be read at a path.
+/// Creates a `GET` route with the console's default access policy.
 fn route(path: &'static str, handler: RouteHandler) -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::Console,
@@ -150,13 +146,13 @@ fn route(path: &'static str, handler: RouteHandler) -> AdminRoute {
     }
 }
 
-/// A part of the pages, and its media type.
+/// Creates a route for a static asset of the given media type.
 fn asset(path: &'static str, kind: &'static str, text: &'static str) -> AdminRoute {
     let handler = RouteHandler::new(move |_| ready(AdminResponse::Asset(kind, text)));
     route(path, handler)
 }
 
-/// A response of the API.
+/// Converts a handler's result to a JSON response or an error response.
 fn respond(result: Result<impl Serialize, ParameterError>) -> AdminResponse {
     match result {
         Ok(result) => AdminResponse::Json(json(&result)),
@@ -164,7 +160,7 @@ fn respond(result: Result<impl Serialize, ParameterError>) -> AdminResponse {
     }
 }
 
-/// What has a shape has a JSON form.
+/// Serializes an API value, which cannot fail for these types.
 pub(super) fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }

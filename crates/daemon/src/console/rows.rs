@@ -1,4 +1,4 @@
-//! The rows that the table has for a question, and whose they are.
+//! Looks up the table's rows for a query, with their owners.
 
 use portolan_console::RecordOwner;
 use portolan_proto::Name;
@@ -10,20 +10,19 @@ use super::hidden::RowsOfName;
 use super::owner::owner;
 use crate::active_config::ActiveBlock;
 
-/// A row of the table, and whose it is.
+/// A row of the record table, with its owner and the reason why it is not served.
 #[derive(Clone, Debug)]
 pub(super) struct AttributedRow {
-    /// The name that has it.
+    /// The domain name of the row, which may be a wildcard.
     pub(super) name: Name,
-    /// The row.
     pub(super) row: RowExplanation,
-    /// Who says so.
+    /// The container, file or other source that provides the row.
     pub(super) owner: RecordOwner,
-    /// Why the block does not answer with it.
+    /// The reason why the block does not answer with the row, or `None` if it does.
     pub(super) reason: Option<&'static str>,
 }
 
-/// What the table has of the name that is asked about, or of the wildcard that answers.
+/// Returns the table's rows for the queried name, and those of the wildcard that answers for it.
 pub(super) async fn attributed(
     shared: &ConsoleState,
     trace: &QueryTrace,

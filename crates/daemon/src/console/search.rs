@@ -1,5 +1,5 @@
-//! Searches through all names. There may be hundreds of thousands, so nothing is allocated
-//! for one that is not wanted.
+//! Searches all names in the table. There may be hundreds of thousands, so nothing is allocated for
+//! names that do not match.
 
 use std::fmt::Write as _;
 
@@ -10,33 +10,31 @@ use portolan_table::{NameRows, RowListing, is_reverse};
 use super::display_name;
 use super::owner::owner;
 
-/// Tells which rows a filter takes by text, type and host.
+/// Matches table rows against a filter's text, type and host.
 pub(super) struct RowMatcher<'f> {
-    /// The filter.
     filter: &'f RecordFilter,
-    /// What the filter makes of each source, by number; empty if it does not look at sources.
+    /// The match result for each source, by source index. Empty if the filter does not depend on
+    /// sources.
     sources: Vec<SourceMatch>,
-    /// Whether the text can be a part of an address.
+    /// Whether the search text could be part of an IP address.
     may_be_address: bool,
-    /// A name or a value as text.
+    /// A reusable buffer for formatting names and values.
     buffer: String,
 }
 
-/// What a filter makes of a source.
+/// The result of matching a record filter against a source.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SourceMatch {
-    /// The source is on another host than the wanted one.
+    /// The source is not on the requested host.
     OtherHost,
-    /// Its description has the text.
+    /// The source's description contains the search text.
     HasText,
-    /// The name or the value has to have the text.
+    /// The source does not decide: the name or the value must contain the search text.
     Undecided,
 }
 
-// === impl Search ===
-
 impl<'f> RowMatcher<'f> {
-    /// A search in a survey, on a host of that name.
+    /// Creates a matcher for the rows of `listing`. `host` is the name of this host.
     pub(super) fn new(filter: &'f RecordFilter, listing: &RowListing, host: &str) -> Self {
         let match_source = |source| {
             let owner = owner(source, host);
@@ -67,7 +65,8 @@ impl<'f> RowMatcher<'f> {
         }
     }
 
-    /// Sets `taken` to whether each row of a name is taken.
+    /// Fills `matches` with one flag per row of the name, telling whether the row passes the
+    /// filter.
     pub(super) fn match_rows(&mut self, name: &[u8], rows: &NameRows<'_>, matches: &mut Vec<bool>) {
         matches.clear();
         let filter = self.filter;
@@ -94,7 +93,7 @@ impl<'f> RowMatcher<'f> {
         }));
     }
 
-    /// Whether a value has the text.
+    /// Returns whether a record's value contains the search text.
     fn has_text(&mut self, value: &Rdata) -> bool {
         let text = self.filter.text.as_deref().unwrap_or_default();
         self.buffer.clear();
@@ -110,7 +109,7 @@ impl<'f> RowMatcher<'f> {
     }
 }
 
-/// The names that are close to one, and whether any name is known below its parent.
+/// Returns the names that are similar to `name`, and whether any name exists below its parent.
 pub(super) fn similar_names(name: &Name, listing: &RowListing) -> (Vec<(String, bool)>, bool) {
     let text = display_name(name);
     let parent = name.parent().filter(|parent| !parent.is_root());

@@ -1,10 +1,10 @@
-//! What the server counts for its metrics, read for people.
+//! Reads values from the metrics registry for display in the console.
 
 use portolan_telemetry::metrics::MetricsRegistry;
 use prometheus::proto::MetricType;
 
-/// The series of some families of counters and gauges: the value of the first label of each,
-/// and its own.
+/// Returns the series of each named counter or gauge family, as pairs of the first label's value
+/// and the metric's value.
 pub(super) fn series<const N: usize>(
     metrics: &MetricsRegistry,
     names: &[&str; N],
@@ -21,7 +21,7 @@ pub(super) fn series<const N: usize>(
                 true => metric.get_counter().get_value(),
                 false => metric.get_gauge().get_value(),
             };
-            // Neither has fractions.
+            // These counters and gauges hold whole numbers.
             (label, format!("{value:.0}").parse().unwrap_or(0))
         });
         series.collect()

@@ -1,4 +1,4 @@
-//! How zones are signed, as people are told.
+//! The signing state of zones, for the console.
 
 use portolan_console::{SigningError, SigningFacts};
 use portolan_proto::Rtype;
@@ -6,7 +6,7 @@ use portolan_zone::dnssec::SignError;
 
 use crate::active_zones::ActiveZone;
 
-/// How a zone is signed, if it is signed here.
+/// Returns the signing state of a zone, or `None` if this server does not sign it.
 pub(super) fn facts(zone: &ActiveZone) -> Option<SigningFacts> {
     let signer = zone.content.as_ref().ok()?.signer()?;
     let mut keys = signer.tags(Rtype::DNSKEY);
@@ -21,7 +21,7 @@ pub(super) fn facts(zone: &ActiveZone) -> Option<SigningFacts> {
             remedy: key.remedy.clone(),
         }),
         SignError::Clock => Some(SigningError::Clock),
-        // It fails single signatures, not a zone.
+        // This error affects individual signatures, not the whole zone.
         SignError::Random => None,
     });
     Some(SigningFacts {

@@ -1,5 +1,5 @@
-//! Where names come from: engines, files, the configuration. Other members of the cluster are a
-//! list of their own.
+//! The API's list of name sources: Docker engines, files and the configuration. Cluster members
+//! have their own list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,13 +10,11 @@ use portolan_table::{NameCounts, SourceGroup};
 use super::parameters::ParameterError;
 use super::{Console, format_timestamp, kubernetes, parameters, zones};
 
-/// The kind of a source and its name, which say which one it is.
+/// The kind and name that identify a source.
 type SourceKey = (&'static str, Arc<str>);
 
-// === impl Console ===
-
 impl Console {
-    /// The sources that the query of a URL asks for.
+    /// Returns the requested page of sources.
     pub(super) async fn sources(
         &self,
         query: &str,
@@ -33,7 +31,7 @@ impl Console {
         list.ok_or_else(parameters::stale_cursor)
     }
 
-    /// All sources: engines first, then files and the configuration itself.
+    /// Returns all sources except zones: engines first, then files and the configuration itself.
     pub(super) fn all_sources(&self, name_counts: &NameCounts) -> Vec<SourceItem> {
         let layout = self.0.active_config.load();
         let mut names = names_by_source(name_counts);
@@ -56,9 +54,9 @@ impl Console {
             });
         }
         items.extend(kubernetes::sources(&layout, name_counts));
-        // Containers of an engine that is not followed any more are gone in a second.
+        // The containers of an engine that is no longer watched are about to be removed.
         names.retain(|(kind, _), _| *kind != DOCKER);
-        // Files without a name are there as well.
+        // Also list files that provide no names.
         let [bad_lines] = &self.series(&[BAD_LINES]);
         for (file, _) in bad_lines {
             if file != INLINE {
@@ -92,7 +90,7 @@ impl Console {
     }
 }
 
-/// How many names engines and files have. Those of other members are not counted.
+/// Counts the names of each local source. Cluster members and Kubernetes clusters are left out.
 fn names_by_source(name_counts: &NameCounts) -> BTreeMap<SourceKey, usize> {
     let mut names: BTreeMap<SourceKey, usize> = BTreeMap::new();
     for (origin, count) in &name_counts.origins {
@@ -108,11 +106,11 @@ fn names_by_source(name_counts: &NameCounts) -> BTreeMap<SourceKey, usize> {
     names
 }
 
-/// Engines.
+/// The source kind of Docker engines.
 const DOCKER: &str = "docker";
 
-/// Lines of hosts files that are left out, by file.
+/// The metric that counts the ignored lines of each hosts file.
 pub(super) const BAD_LINES: &str = "portolan_hosts_bad_lines";
 
-/// What stands for the configuration among the hosts files that are counted.
+/// The file label that `BAD_LINES` uses for entries written in the configuration.
 const INLINE: &str = "inline";

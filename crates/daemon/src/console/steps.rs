@@ -1,4 +1,4 @@
-//! What each directive of the block says to a question.
+//! Summarizes what each directive of the server block does with a query.
 
 use portolan_console::{ExplanationStep, RecordItem};
 use portolan_forward::UpstreamStatus;
@@ -13,10 +13,10 @@ use super::upstreams::describe_state;
 use crate::active_config::ActiveBlock;
 use crate::active_zones::has_zones;
 
-/// What a directive says: the result, and what there is to say about it.
+/// The result code of an explanation step and its description.
 type StepSummary = (&'static str, String);
 
-/// The part of the trace that tells what a directive did.
+/// The kind of a directive, which selects the part of the trace that describes its step.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum StepKind {
     Layers,
@@ -26,11 +26,11 @@ enum StepKind {
     Forward,
     Dns64,
     Last,
-    /// A guard or a stage with a note in the trace, or a directive that takes no step.
+    /// A query filter or stage with a note in the trace, or a directive that is not a step.
     Other,
 }
 
-/// The directives of the block that is asked, in their order, and what each says.
+/// Returns a step for each directive of the block that handles the query, in execution order.
 pub(super) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<ExplanationStep> {
     let block = trace.block.as_ref();
     let Some(block) = block.and_then(|block| collected.layout.block(block)) else {
@@ -49,7 +49,7 @@ pub(super) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<Expla
         });
     }
     let mut stanza = 0;
-    // Those behind the one that decides are not asked.
+    // Directives after the deciding one are not reached.
     let mut is_over = false;
     // All layers are searched before one of them decides about an unknown name.
     let mut is_answered = false;
@@ -79,7 +79,7 @@ pub(super) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<Expla
                     "looks up A records and translates them to AAAA".to_owned(),
                 )
             }
-            // All lines of such a directive are asked as one.
+            // Repeated lines of such a directive form a single step.
             _ if let Some(step) = steps.last_mut().filter(|_| is_repeated) => {
                 step.written = step
                     .written
@@ -107,12 +107,10 @@ pub(super) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<Expla
     steps
 }
 
-// === impl Kind ===
-
 impl StepKind {
     fn classify(block: &ActiveBlock, directive: &str) -> Self {
         match directive {
-            // It has no layer if the environment switches it off.
+            // This directive has no layer if the environment disables it.
             "traefik-externals" => Self::Layers,
             _ if layers(block, directive).next().is_some() => Self::Layers,
             _ if has_zones(directive) => Self::Zones,
@@ -126,7 +124,8 @@ impl StepKind {
     }
 }
 
-/// Where the pool is written that has the name, if the step is that of pools: all are one stage.
+/// Returns the location of the pool that contains the name, if `step` is `pool`. All pools share
+/// one step.
 fn pool_location(collected: &CollectedFacts, block: &ActiveBlock, step: &str) -> Option<String> {
     let mut rows = collected
         .rows
@@ -138,12 +137,12 @@ fn pool_location(collected: &CollectedFacts, block: &ActiveBlock, step: &str) ->
     })
 }
 
-/// That a directive is not asked.
 fn not_reached() -> StepSummary {
     ("not_reached", "not reached".to_owned())
 }
 
-/// What a guard or a stage has said that answers by itself.
+/// Summarizes the trace notes of a query filter or of a stage that answers by itself. Returns
+/// `None` if it left no note.
 fn summary_from_notes(trace: &QueryTrace, name: &str, kind: StepKind) -> Option<StepSummary> {
     let notes = trace.steps.iter().filter(|note| note.plugin == name);
     let note = notes.min_by_key(|note| note.outcome == StepOutcome::Passes)?;
@@ -159,7 +158,7 @@ fn summary_from_notes(trace: &QueryTrace, name: &str, kind: StepKind) -> Option<
     })
 }
 
-/// What the directive with zones says that is written at a place.
+/// Summarizes the step of the zone directive at the location `written`.
 fn zone(
     collected: &CollectedFacts,
     trace: &QueryTrace,
@@ -180,14 +179,14 @@ fn zone(
     }
 }
 
-/// The layers of a block that a directive has.
+/// Returns the layers of `block` that belong to the directive `name`.
 fn layers<'b>(block: &'b ActiveBlock, name: &str) -> impl Iterator<Item = LayerId> + use<'b> {
     let name = name.to_owned();
     let layers = block.layers.iter().filter(move |it| it.plugin == name);
     layers.map(|it| it.layer)
 }
 
-/// What a directive says that has names.
+/// Summarizes the step of a directive that provides local names.
 fn local_summary(
     collected: &CollectedFacts,
     trace: &QueryTrace,
@@ -237,7 +236,7 @@ fn local_summary(
     }
 }
 
-/// The records of the layers that answer, and who says so.
+/// Lists the served records of `layers` and their owners, one per line.
 fn describe_answer(collected: &CollectedFacts, layers: &[LayerId]) -> String {
     let is_served =
         |entry: &&AttributedRow| layers.contains(&entry.row.layer) && entry.row.hidden.is_none();
@@ -257,7 +256,6 @@ fn describe_answer(collected: &CollectedFacts, layers: &[LayerId]) -> String {
     lines.join("\n")
 }
 
-/// What the cache says.
 fn cache_summary(trace: &QueryTrace, is_over: bool) -> StepSummary {
     match &trace.cached {
         _ if is_over => not_reached(),
@@ -270,7 +268,7 @@ fn cache_summary(trace: &QueryTrace, is_over: bool) -> StepSummary {
     }
 }
 
-/// What a `forward` directive says, by its number.
+/// Summarizes the step of the `forward` directive with index `number`.
 fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> StepSummary {
     let order = trace
         .preview
@@ -290,7 +288,7 @@ fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> StepSumm
     }
 }
 
-/// Upstreams in their order, each in a line.
+/// Lists the upstreams in the order in which they are tried, one per line.
 fn upstreams(upstreams: &[UpstreamStatus]) -> String {
     let lines = upstreams.iter().enumerate().map(|(index, upstream)| {
         let order = if index == 0 { "" } else { "then " };
@@ -299,7 +297,7 @@ fn upstreams(upstreams: &[UpstreamStatus]) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// What a directive has of the name.
+/// Returns the rows that the directive `name` provides for the queried name.
 fn rows(
     collected: &CollectedFacts,
     trace: &QueryTrace,
@@ -322,5 +320,5 @@ fn rows(
     rows.map(to_api_row).collect()
 }
 
-/// Most records that a step tells of.
+/// The maximum number of records listed in a step.
 const MAX_LINES: usize = 8;

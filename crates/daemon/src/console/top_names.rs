@@ -1,23 +1,21 @@
-//! The names that clients ask for most, for whoever watches: not a page, and no other host.
+//! The most frequently queried names. They are available only on this host, and not as a console
+//! page.
 
 use portolan_console::ListPage;
 use serde::{Deserialize, Serialize};
 
 use super::Console;
 
-/// A name that clients ask for.
+/// A frequently queried name and its count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TopName {
-    /// The name.
     pub(crate) name: String,
-    /// How often it was noted. Not every question is.
+    /// The number of sampled queries for the name. Not every query is sampled.
     pub(crate) count: u64,
 }
 
-// === impl Console ===
-
 impl Console {
-    /// The names asked for most since somebody watches, most often first.
+    /// Returns the most frequently queried names since sampling was turned on, in descending order.
     pub(super) fn top_names(&self) -> ListPage<TopName> {
         let most = self.0.server.watch_names(MAX_TOP_NAMES).into_iter();
         let items: Vec<TopName> = most
@@ -34,5 +32,5 @@ impl Console {
     }
 }
 
-/// So many are told.
+/// The number of names that `top_names` returns at most.
 const MAX_TOP_NAMES: usize = 10;

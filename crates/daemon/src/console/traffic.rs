@@ -1,4 +1,4 @@
-//! What became of questions within the last ten minutes.
+//! Query statistics for the last ten minutes.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,30 +13,27 @@ use tokio_util::sync::CancellationToken;
 use crate::failures;
 use crate::services::SharedServices;
 
-/// How often it is looked at: as often as the chart of ten minutes has points.
+/// The sampling interval, chosen so that the ten-minute chart has one sample per point.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5_357);
 
-/// What the chart spans.
+/// The time span that the chart covers.
 pub(super) const CHART_SPAN: Duration = Duration::from_secs(600);
 
-/// Over how many looks shares are taken: a minute.
+/// The number of samples that cover about one minute.
 const SAMPLES_PER_MINUTE: usize = 11;
 
-/// What became of questions. Clones are the same.
+/// A sliding window of query counter samples. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct TrafficHistory {
-    /// What blocks with `prometheus` count.
+    /// The counters of blocks with a `prometheus` directive.
     exported: Families,
-    /// What the others count.
+    /// The counters of blocks without a `prometheus` directive.
     unexported: Families,
-    /// What was counted at the last looks, oldest first.
+    /// The most recent counter snapshots, oldest first.
     snapshots: Arc<Mutex<VecDeque<(Instant, QueryTotals)>>>,
 }
 
-// === impl Traffic ===
-
 impl TrafficHistory {
-    /// What these have counted.
     pub(crate) fn new(parts: &SharedServices) -> Self {
         Self {
             exported: parts.server_families.clone(),
@@ -45,7 +42,8 @@ impl TrafficHistory {
         }
     }
 
-    /// Looks at it until `stop`.
+    /// Takes a snapshot every `SAMPLE_INTERVAL` and reports failure rates, until `stop` is
+    /// cancelled.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let reporter = ProblemReporter::new();
         let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
@@ -66,7 +64,7 @@ impl TrafficHistory {
         }
     }
 
-    /// What became of questions at each point of the chart, oldest first.
+    /// Returns one chart sample per interval, oldest first.
     pub(super) fn samples(&self) -> Vec<ChartSample> {
         let snapshots = self.lock();
         let intervals = snapshots.iter().zip(snapshots.iter().skip(1));
@@ -75,7 +73,8 @@ impl TrafficHistory {
             .collect()
     }
 
-    /// What became of questions within the last minute or so, and how long that is exactly.
+    /// Returns the query totals of roughly the last minute, and the exact time span that they
+    /// cover.
     pub(super) fn last_minute(&self) -> (QueryTotals, Duration) {
         let totals = self.totals();
         let snapshots = self.lock();
@@ -85,7 +84,7 @@ impl TrafficHistory {
         }
     }
 
-    /// Adds what became of questions within a time span to a status.
+    /// Fills in the query rate, percentages and latency of `status` from the totals of a time span.
     pub(super) fn fill_status(since: &QueryTotals, span: Duration, status: &mut ServerStatus) {
         if since.all() == 0 || span.is_zero() {
             return;
@@ -105,12 +104,12 @@ impl TrafficHistory {
         status.p99_ms = since.p99().map(|seconds| seconds * 1_000.0);
     }
 
-    /// What all blocks have counted.
+    /// Returns the current totals of all blocks.
     fn totals(&self) -> QueryTotals {
         self.unexported.added_to(self.exported.totals())
     }
 
-    /// The looks, locked. A panic elsewhere leaves them as good as they were.
+    /// Locks the snapshots. Poisoning is ignored, because a panic cannot leave them inconsistent.
     fn lock(&self) -> MutexGuard<'_, VecDeque<(Instant, QueryTotals)>> {
         self.snapshots
             .lock()
@@ -118,7 +117,7 @@ impl TrafficHistory {
     }
 }
 
-/// What became of questions within a time span.
+/// Computes the query rate and the share of each outcome from the totals of a time span.
 fn sample(totals: &QueryTotals, span: Duration) -> ChartSample {
     let number = |count: u64| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
     let all = number(totals.all());

@@ -17,11 +17,11 @@ use crate::builder::TableObserver;
 
 const UNREACHABLE_NAME: ProblemKind = ProblemKind::notice("unreachable_name");
 
-/// How long the table has to stay unchanged before a check. Server blocks that read the same
+/// The time that the table must stay unchanged before a check. Server blocks that read the same
 /// engine learn of a container at slightly different times.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
-/// The longest wait for that.
+/// The maximum time to wait for a quiet period before checking anyway.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
 /// The pause after a check, as a multiple of its duration. This limits the CPU time to 1 %.
@@ -29,7 +29,7 @@ const PAUSE_FACTOR: u32 = 100;
 
 const MAX_PAUSE: Duration = Duration::from_mins(1);
 
-/// The most names that are reported.
+/// The maximum number of names that are reported.
 const MAX_NAMES: usize = 100;
 
 struct ChangeNotifier(Arc<Notify>);

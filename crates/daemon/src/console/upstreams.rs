@@ -1,4 +1,4 @@
-//! The upstreams, and how they stand.
+//! The API's list of upstreams and their health.
 
 use portolan_console::{ListPage, UpstreamItem};
 use portolan_forward::UpstreamStatus;
@@ -7,10 +7,8 @@ use super::parameters::ParameterError;
 use super::{Console, parameters};
 use crate::active_config::ConfigLayout;
 
-// === impl Console ===
-
 impl Console {
-    /// The upstreams that the query of a URL asks for.
+    /// Returns the requested page of upstreams.
     pub(super) fn upstreams(&self, query: &str) -> Result<ListPage<UpstreamItem>, ParameterError> {
         let part = parameters::pagination(query)?;
         let [sent] = &self.series(&["coredns_forward_requests_total"]);
@@ -38,9 +36,9 @@ impl Console {
     }
 }
 
-/// The upstreams of a configuration in its order, and where the directive of each is written.
-/// Those that several directives have are told once, as failing if they fail for any,
-/// and otherwise as the directive sees them that knows most.
+/// Returns the upstreams in configuration order, each with the location of its `forward` directive.
+/// An upstream shared by several directives is listed once: as failing if it fails for any of them,
+/// and otherwise with the most informative state.
 pub(super) fn upstreams(layout: &ConfigLayout) -> Vec<(UpstreamStatus, Option<String>)> {
     let mut all: Vec<(UpstreamStatus, Option<String>)> = Vec::new();
     for block in &layout.blocks {
@@ -71,7 +69,7 @@ fn rank(upstream: &UpstreamStatus) -> (bool, bool, bool) {
     (upstream.fails(), has_answered, has_failed)
 }
 
-/// How an upstream answers: how long it takes, or what it does instead.
+/// Describes an upstream's state: its round-trip time, or its failure.
 pub(super) fn describe_state(upstream: &UpstreamStatus) -> String {
     match (failure(upstream), upstream.round_trip) {
         (Some(failure), _) => failure,
@@ -80,7 +78,7 @@ pub(super) fn describe_state(upstream: &UpstreamStatus) -> String {
     }
 }
 
-/// What an upstream does instead of answering, if it fails.
+/// Returns the description of an upstream's last failure, or `None` if it is healthy.
 pub(super) fn failure(upstream: &UpstreamStatus) -> Option<String> {
     let failure = upstream.last_failure.unwrap_or("does not answer");
     upstream.fails().then(|| failure.to_owned())

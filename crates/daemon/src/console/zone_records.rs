@@ -1,4 +1,4 @@
-//! The records that zones have of their own, for the list of all records.
+//! Adds the zones' own records to the list of all records.
 
 use std::cell::LazyCell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -12,27 +12,25 @@ use portolan_zone::{Zone, value_text};
 use super::hidden::{self, EARLIER_STAGE};
 use crate::active_config::{ActiveBlock, ConfigLayout};
 
-/// The zones of all blocks at one time. One that several blocks serve alike is there once.
+/// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears
+/// once.
 pub(super) struct ZoneRecords<'l>(Vec<ListedZone<'l>>);
 
-/// A zone that is there.
+/// A loaded zone and the blocks that serve it.
 struct ListedZone<'l> {
-    /// The blocks that serve it.
     blocks: Vec<&'l ActiveBlock>,
-    /// The directive that it is of.
+    /// The directive that provides the zone.
     plugin: &'static str,
-    /// Where that is written, which tells views apart.
+    /// The location of the directive, which distinguishes views of the same zone.
     written: Option<String>,
-    /// What that directive has.
+    /// The zone as the directive provides it, before other sources are merged in.
     own: Arc<Zone>,
-    /// What queries see.
+    /// The merged zone that queries are answered from.
     served: Arc<Zone>,
 }
 
-// === impl ZoneRecords ===
-
 impl<'l> ZoneRecords<'l> {
-    /// The zones as they are now.
+    /// Takes a snapshot of the loaded zones.
     pub(super) fn new(layout: &'l ConfigLayout) -> Self {
         let listed = layout.blocks.iter().flat_map(|block| {
             block.zones.all().into_iter().filter_map(move |zone| {
@@ -57,7 +55,7 @@ impl<'l> ZoneRecords<'l> {
         Self(listed)
     }
 
-    /// A number that changes with any of the records.
+    /// Returns a hash that changes whenever any record changes.
     pub(super) fn digest(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         for zone in &self.0 {
@@ -66,7 +64,7 @@ impl<'l> ZoneRecords<'l> {
         hasher.finish()
     }
 
-    /// Shows a page the records that a filter takes, on a host of that name.
+    /// Offers the records that match `filter` to `page`. `host` is the name of this host.
     pub(super) fn offer(
         &self,
         page: &mut RecordPageBuilder<'_>,
@@ -83,10 +81,8 @@ impl<'l> ZoneRecords<'l> {
     }
 }
 
-// === impl Listed ===
-
 impl ListedZone<'_> {
-    /// What is equal for equal zones.
+    /// Returns a key that is equal for zones with the same apex and content.
     fn identity(&self) -> (Name, u64, u64) {
         (
             self.own.apex().clone(),
@@ -95,7 +91,7 @@ impl ListedZone<'_> {
         )
     }
 
-    /// Shows a page the records that a filter takes.
+    /// Offers the zone's records that match `filter` to `page`.
     fn offer(&self, page: &mut RecordPageBuilder<'_>, filter: &RecordFilter, host: &str) {
         let owner = RecordOwner {
             kind: "zone".to_owned(),
@@ -152,10 +148,11 @@ impl ListedZone<'_> {
         }
     }
 
-    /// One of its own RRsets as it is listed, and whether an earlier stage has taken its place.
+    /// Returns one of the zone's own RRsets as it should be listed, and whether an earlier stage
+    /// has replaced it.
     fn listed_rrset<'z>(&'z self, name: &Name, set: RrsetRef<'z>) -> (RrsetRef<'z>, bool) {
         match self.served.rrset(name, set.rtype()) {
-            // The serial is that of the version.
+            // List the SOA with the serial that is actually served.
             Some(served) if set.rtype() == Rtype::SOA => (served, false),
             Some(served) => (set, !served.rdata().eq(set.rdata())),
             None => (set, true),

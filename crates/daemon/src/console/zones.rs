@@ -1,4 +1,4 @@
-//! The zones that are served, and what they make of a name.
+//! Facts about the served zones and how they treat a name.
 
 use portolan_console::{ConfigRef, DeeperName, SourceItem, ZoneFacts, ZoneState};
 use portolan_proto::{Name, Rtype};
@@ -9,7 +9,7 @@ use super::display_name;
 use crate::active_config::{ActiveBlock, ConfigLayout};
 use crate::active_zones::{ActiveZone, has_zones};
 
-/// All zones. One that several blocks have is listed for each.
+/// Returns the facts of all zones. A zone served by several blocks is listed once for each.
 pub(super) fn all(layout: &ConfigLayout) -> Vec<ZoneFacts> {
     let mut all = Vec::new();
     for block in &layout.blocks {
@@ -24,7 +24,7 @@ pub(super) fn all(layout: &ConfigLayout) -> Vec<ZoneFacts> {
     all
 }
 
-/// The zones as sources of names. This goes through all their records.
+/// Returns a source list entry for each zone. This iterates over all their records.
 pub(super) fn sources(layout: &ConfigLayout) -> Vec<SourceItem> {
     let zones = layout.blocks.iter().flat_map(|block| block.zones.all());
     let items = zones.map(|zone| {
@@ -47,7 +47,7 @@ pub(super) fn sources(layout: &ConfigLayout) -> Vec<SourceItem> {
     items
 }
 
-/// The zone that answers a question, if one does.
+/// Returns the facts of the zone that answered the traced query, if any.
 pub(super) fn answering(block: &ActiveBlock, trace: &QueryTrace) -> Option<ZoneFacts> {
     let note = trace.steps.iter().find(|note| has_zones(note.plugin))?;
     let answers = matches!(note.outcome, StepOutcome::Decides | StepOutcome::Chases(_))
@@ -59,7 +59,7 @@ pub(super) fn answering(block: &ActiveBlock, trace: &QueryTrace) -> Option<ZoneF
     Some(facts(block, &zone, &trace.effective_name))
 }
 
-/// How a zone stands to a name in it.
+/// Returns the state of a zone at `name`: unavailable, delegated, presigned or open.
 pub(super) fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
     let content = match &zone.content {
         Ok(content) => content,
@@ -106,7 +106,7 @@ pub(super) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<DeeperName> 
     })
 }
 
-/// What there is to say of a zone and a name in it.
+/// Collects the facts about a zone and a name within it.
 fn facts(block: &ActiveBlock, zone: &ActiveZone, name: &Name) -> ZoneFacts {
     ZoneFacts {
         apex: display_name(&zone.apex),
@@ -122,7 +122,8 @@ fn facts(block: &ActiveBlock, zone: &ActiveZone, name: &Name) -> ZoneFacts {
     }
 }
 
-/// Whether a zone has the name that a forgotten final dot makes of `name`.
+/// Returns whether the zone contains `name` with the apex appended, the typical result of a missing
+/// trailing dot.
 fn has_doubled_name(zone: &ActiveZone, name: &Name) -> bool {
     let (Ok(content), Ok(doubled)) = (&zone.content, format!("{name}{}", zone.apex).parse()) else {
         return false;

@@ -1,4 +1,4 @@
-//! What `portolan check` finds about signed zones.
+//! The DNSSEC checks of `portolan check`.
 
 use std::sync::Arc;
 
@@ -10,11 +10,13 @@ use portolan_zone::{Zone, disk};
 use super::clock::now;
 use super::keys::{KeyError, KeyFiles, error_at};
 
-/// Why a zone with signatures or NSEC3 is not signed again, and what to do.
+/// The error text for a zone that cannot be signed because it already contains signatures or NSEC3
+/// parameters.
 pub(crate) const PRESIGNED: &str = "is already signed: serve it without its RRSIG and NSEC3PARAM records, or leave it out of \
      'dnssec'";
 
-/// Reads the keys and the signed zone files of a block, and tells what is wrong with them.
+/// Reads a block's keys and the zone files that they sign, and returns the errors and warnings
+/// found.
 pub(crate) fn check(block: &ServerBlock) -> Vec<ZoneFileFinding> {
     let Some(dnssec) = &block.dnssec else {
         return Vec::new();
@@ -45,7 +47,7 @@ pub(crate) fn check(block: &ServerBlock) -> Vec<ZoneFileFinding> {
     }
     for file in &block.file {
         for apex in file.zones.iter().filter(|apex| dnssec.covers(apex)) {
-            // What else is wrong with the file is told by its own directive.
+            // Other errors in the file are reported by its own directive.
             let source = disk::open(&file.path).ok();
             let loaded =
                 source.and_then(|source| Zone::read(apex, source, &mut disk::include).ok());

@@ -1,4 +1,4 @@
-//! `portolan dnssec ds`: what the parent of a zone needs.
+//! `portolan dnssec ds`: prints the DS records for the parent zone.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::keys::KeyFiles;
 use crate::cli::ServerOptions;
 use crate::load::ConfigOrigin;
 
-/// The DS records of the keys that sign the DNSKEY RRset of a zone now, one a line.
+/// Returns the DS records of the keys that currently sign the zone's DNSKEY RRset, one per line.
 pub(crate) fn ds(options: &ServerOptions, zone: &str) -> anyhow::Result<String> {
     let apex = Name::from_ascii_or_idn(zone)
         .with_context(|| format!("'{zone}' is not a valid zone name"))?;

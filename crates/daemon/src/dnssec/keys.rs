@@ -1,4 +1,4 @@
-//! The files of keys on disk. All of this blocks.
+//! Loads DNSSEC keys from disk. All functions here block.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -12,38 +12,36 @@ use portolan_zone::dnssec::ZoneKey;
 use portolan_zone::{ParseError, ParseErrorKind, disk};
 use tracing::{info, warn};
 
-/// A key, and the files that it was read from.
+/// A DNSSEC key and the state of the files that it was read from.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyFiles {
-    /// The key.
     pub(crate) key: Arc<ZoneKey>,
-    /// Why the files cannot be used as they are now, if `key` is from an earlier state of them.
+    /// The error from the last reload, if it failed and `key` still comes from an earlier version
+    /// of the files.
     pub(crate) error: Option<String>,
-    /// The key as it is configured.
+    /// The key's entry in the configuration.
     source: Located<DnssecKey>,
-    /// How they were when they were last looked at.
+    /// The metadata of the public and the private file at the last check.
     stamps: [Option<FileStamp>; 2],
 }
 
-/// What changes with a file: its inode, its size, and when it or its rights were changed.
+/// The metadata used to detect a changed file: inode, size, and ctime in seconds and nanoseconds.
 type FileStamp = (u64, u64, i64, i64);
 
-/// Why there is no key.
+/// An error from loading a DNSSEC key.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeyError {
     /// A file cannot be read.
     #[error("{1}")]
     Unreadable(ErrorKind, String),
-    /// What it has cannot be used.
+    /// The contents of a key file are invalid or do not fit the zone.
     #[error(transparent)]
     Invalid(#[from] ParseError),
 }
 
-// === impl KeyFiles ===
-
 impl KeyFiles {
-    /// Reads the keys of a directive for a server. One that was read `before` stays if the
-    /// process has lost the right to read it, as it does when it stops being root.
+    /// Loads the keys of a directive. A key in `before` is kept if the process may no longer read
+    /// its files, as happens after dropping root privileges.
     pub(crate) fn load(dnssec: &Dnssec, before: &[Self]) -> anyhow::Result<Vec<Self>> {
         let mut all = Vec::new();
         for source in &dnssec.keys {
@@ -53,7 +51,7 @@ impl KeyFiles {
                     Err(error @ KeyError::Unreadable(ErrorKind::PermissionDenied, _)),
                     Some(known),
                 ) => {
-                    // This is no problem unless the files have changed, which `refresh` finds.
+                    // This only matters if the files have changed, which `refresh` detects.
                     warn!(%error, "key not loaded, keeping the last");
                     known.clone()
                 }
@@ -108,7 +106,7 @@ impl KeyFiles {
         })
     }
 
-    /// Reads the key again if its files have changed. Says whether it did.
+    /// Reloads the key if its files have changed, and returns whether a new key was loaded.
     pub(crate) fn refresh(&mut self, dnssec: &Dnssec) -> bool {
         let now = stamps(&self.source);
         if std::mem::replace(&mut self.stamps, now) == now {
@@ -127,19 +125,19 @@ impl KeyFiles {
         }
     }
 
-    /// Returns the path of its files without their endings.
+    /// Returns the path of the key's files without their extensions.
     pub(crate) fn stem(&self) -> &Path {
         &self.source.path
     }
 
-    /// The private file, if all users may read it.
+    /// Returns the path of the private file if it is world-readable.
     pub(crate) fn world_readable_path(&self) -> Option<PathBuf> {
         let [_, private] = paths(&self.source);
         (fs::metadata(&private).ok()?.mode() & READ_BY_OTHERS != 0).then_some(private)
     }
 }
 
-/// A mistake in the configuration that shows only once files are read.
+/// Creates a key error that points to a position in the configuration.
 pub(super) fn error_at<T>(written: &Located<T>, message: String) -> ParseError {
     let position = &written.position;
     ParseError {
@@ -149,7 +147,7 @@ pub(super) fn error_at<T>(written: &Located<T>, message: String) -> ParseError {
     }
 }
 
-/// The public and the private file. A PEM file is both.
+/// Returns the paths of the public and the private file. A PEM file serves as both.
 fn paths(key: &DnssecKey) -> [PathBuf; 2] {
     ["key", "private"].map(|extension| match key.pem_algorithm {
         Some(_) => key.path.clone(),
@@ -157,7 +155,7 @@ fn paths(key: &DnssecKey) -> [PathBuf; 2] {
     })
 }
 
-/// How both files are now.
+/// Returns the current metadata of both files, with `None` for one that cannot be accessed.
 fn stamps(key: &DnssecKey) -> [Option<FileStamp>; 2] {
     paths(key).map(|path| {
         let file = fs::metadata(path).ok()?;
@@ -165,5 +163,4 @@ fn stamps(key: &DnssecKey) -> [Option<FileStamp>; 2] {
     })
 }
 
-/// The permission bit that lets all users read.
 const READ_BY_OTHERS: u32 = 0o004;

@@ -3,7 +3,7 @@
 use anyhow::anyhow;
 use portolan_config::{LoadOptions, load_corefile};
 
-/// The parts of the Corefile.
+/// A Corefile under construction, with the notes for the user.
 #[derive(Default)]
 pub(super) struct CorefileDraft {
     /// The properties of `k8s_gateway`.
@@ -33,15 +33,14 @@ pub(super) const PUBLISHER: &str = "public";
 /// The variable that holds the token or the key of that publisher.
 pub(super) const SECRET_VARIABLE: &str = "PORTOLAN_PUBLIC_SECRET";
 
-// === impl Draft ===
-
 impl CorefileDraft {
-    /// Reports something that the user has to know or to do.
+    /// Adds a note about something that the user needs to know or do.
     pub(super) fn note(&mut self, text: impl Into<String>) {
         self.notes.push(text.into());
     }
 
-    /// Reports something that may publish more names, and puts the publisher into a dry run.
+    /// Adds a note about a setting whose loss may publish more names, and puts the publisher into
+    /// dry-run mode.
     pub(super) fn hold(&mut self, text: impl Into<String>) {
         self.holds.push(text.into());
     }
@@ -101,7 +100,8 @@ impl CorefileDraft {
         lines.join("\n")
     }
 
-    /// The block is for the root zone, so that `k8s_gateway` reads the names of all domains.
+    /// Renders the server block. It is for the root zone, so that `k8s_gateway` reads the names of
+    /// all domains.
     fn server_block(&self, files: &PropertyLines) -> String {
         let indent = |line: &String| format!("        {line}");
         let mut lines = vec![".:1053 {\n    bind 127.0.0.1\n    k8s_gateway {".to_owned()];
@@ -117,8 +117,6 @@ impl CorefileDraft {
         lines.join("\n")
     }
 }
-
-// === impl Properties ===
 
 impl PropertyLines {
     /// Adds a property without arguments.

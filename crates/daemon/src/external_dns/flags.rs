@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 
-/// The flags that have not been translated yet.
+/// The external-dns flags that have not been translated yet.
 pub(super) struct ExternalDnsFlags {
     /// The values by name, without dashes. A flag without a value has `None`.
     given: BTreeMap<String, Vec<Option<String>>>,
@@ -22,10 +22,8 @@ const SECRET_SUFFIXES: [&str; 5] = ["SECRET", "TOKEN", "KEY", "PASSWORD", "_PAT"
 
 const MAX_VALUE_LENGTH: usize = 4_096;
 
-// === impl Flags ===
-
 impl ExternalDnsFlags {
-    /// Starts without flags, in the environment of this process.
+    /// Creates an empty set of flags. `environment` is the environment of this process.
     pub(super) fn new(environment: BTreeMap<String, String>) -> Self {
         Self {
             given: BTreeMap::new(),
@@ -65,7 +63,7 @@ impl ExternalDnsFlags {
             .insert(name.to_owned(), value.map(str::to_owned));
     }
 
-    /// Takes the environment of this process for that of external-dns.
+    /// Treats the environment of this process as that of external-dns.
     pub(super) fn inherit_environment(&mut self) {
         let inherited = self.environment.clone().into_iter();
         self.variables

@@ -1,4 +1,5 @@
-//! The flags that the official Helm chart and Bitnami's make of their values.
+//! Derives the external-dns flags that the official and the Bitnami Helm charts generate from their
+//! values.
 
 use anyhow::ensure;
 
@@ -55,10 +56,11 @@ const FLAGS: &[(&str, &str)] = &[
     ("rfc2136.rfc3645Enabled", "rfc2136-gss-tsig"),
 ];
 
-/// The values that refer to variables in a Secret or a `ConfigMap`.
+/// The Helm values that refer to variables in a Secret or a `ConfigMap`, which the import cannot
+/// read.
 const UNREADABLE_VALUES: [&str; 3] = ["envFrom", "extraEnvVarsCM", "extraEnvVarsSecret"];
 
-/// The other values that are read.
+/// The Helm values that are read in addition to those in `FLAGS`.
 const OTHER_READ_VALUES: [&str; 8] = [
     "args",
     "extraArgs",
@@ -70,7 +72,7 @@ const OTHER_READ_VALUES: [&str; 8] = [
     "watchReleaseNamespace",
 ];
 
-/// Reads the values of a release, whose namespace may be known.
+/// Reads the Helm values of a release. `namespace` is the release's namespace, if known.
 pub(super) fn read(
     values: YamlNode<'_>,
     namespace: Option<&str>,
@@ -96,7 +98,7 @@ pub(super) fn read(
     report_other_values(values, draft)
 }
 
-/// Adds the flags that the charts set without being asked, or from the release.
+/// Adds the flags that the charts set by default or derive from the release.
 fn add_defaults(
     values: YamlNode<'_>,
     namespace: Option<&str>,

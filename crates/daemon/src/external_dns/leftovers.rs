@@ -1,9 +1,9 @@
-//! The flags that have no translation. Only their names are shown.
+//! Reports the flags that have no translation, by name only.
 
 use super::draft::CorefileDraft;
 use super::flags::{ExternalDnsFlags, is_flag_name};
 
-/// Flags without which other records would be published, and what to do instead.
+/// Unsupported flags whose loss would publish different records, each with its remedy.
 const FILTERS: [(&str, &str); 4] = [
     (
         "ignore-hostname-annotation",
@@ -20,7 +20,7 @@ const FILTERS: [(&str, &str); 4] = [
     ("server", "Add 'kubeconfig FILE' to k8s_gateway."),
 ];
 
-/// Flags without which no further name is published, and what follows from that.
+/// Unsupported flags whose loss publishes no additional names, each with its consequence or remedy.
 const UNSUPPORTED: [(&str, &str); 14] = [
     (
         "fqdn-template",
@@ -97,13 +97,13 @@ const NOT_NEEDED: &[&str] = &[
     "txt-cache-interval",
     "txt-encrypt-aes-key",
     "txt-new-format-only",
-    // The providers that we support ignore these, except Cloudflare the first.
+    // The supported providers ignore these, except that Cloudflare uses the first.
     "zone-id-filter",
     "zone-name-filter",
 ];
 
-/// The same for all flags that begin with these: what is left of ours, and those of other providers
-/// and sources.
+/// The prefixes of further unneeded flags: the remaining flags of supported providers, and those of
+/// other providers and sources.
 const NOT_NEEDED_PREFIXES: &[&str] = &[
     "aws-",
     "azure-",

@@ -16,7 +16,8 @@ enum ExternalDnsInstance<'d> {
     Container(YamlNode<'d>),
 }
 
-/// Where a Pod, a Deployment or another workload, and a `CronJob` have their containers.
+/// The paths of the container list in a Pod, in a Deployment or similar workload, and in a
+/// `CronJob`.
 const CONTAINER_PATHS: [&str; 3] = [
     "spec.containers",
     "spec.template.spec.containers",
@@ -93,7 +94,7 @@ fn documents(text: &str) -> anyhow::Result<Vec<YamlDocument<'_>>> {
     for end in starts.filter(is_marker).chain([text.len()]) {
         let part = text.get(start..end).unwrap_or_default();
         documents.push(portolan_yaml::parse(part).map_err(|error| {
-            // Parsed again at its place, so that the message has the line in the file.
+            // Parse again with leading blank lines, so that the error has the file's line number.
             let before = text.get(..start).unwrap_or_default().lines().count();
             let again = portolan_yaml::parse(&("\n".repeat(before) + part)).err();
             anyhow!("this is not valid YAML: {}", again.unwrap_or(error))

@@ -9,8 +9,6 @@ pub(super) struct YamlNode<'d> {
     id: Option<NodeId>,
 }
 
-// === impl Node ===
-
 impl<'d> YamlNode<'d> {
     /// Returns the root of a document.
     pub(super) fn root(document: &'d YamlDocument<'d>) -> Self {

@@ -1,4 +1,4 @@
-//! The flags that say where records are written.
+//! Translates the flags that select and configure the DNS provider.
 
 use std::net::Ipv6Addr;
 

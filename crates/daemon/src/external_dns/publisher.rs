@@ -175,7 +175,7 @@ fn types(flags: &mut ExternalDnsFlags, draft: &mut CorefileDraft) -> anyhow::Res
     Ok(())
 }
 
-/// Writes the longest duration of some flags, within the seconds that the property allows.
+/// Sets `property` to the longest duration among the named flags, clamped to `allowed` seconds.
 fn duration(
     property: &str,
     names: &[&str],

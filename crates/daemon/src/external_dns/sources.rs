@@ -18,7 +18,7 @@ const SOURCES: [(&str, &str); 9] = [
     ("node", "Node"),
 ];
 
-/// The flags with one value that a property takes as it is.
+/// Single-valued flags that map directly to a property.
 const SINGLE_VALUE_FLAGS: [(&str, &str); 5] = [
     ("kubeconfig", "kubeconfig"),
     ("label-filter", "labels"),

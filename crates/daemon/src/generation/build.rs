@@ -1,4 +1,4 @@
-//! From a configuration to what it has at work.
+//! Builds a generation from a configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,29 +24,26 @@ use crate::pipeline::{BlockPipeline, LocalNames, ZoneContext};
 use crate::services::SharedServices;
 use crate::{addresses, clusters, hooks, pipeline, publish, translate};
 
-/// A generation under construction.
+/// The builder of a new generation.
 pub(super) struct GenerationBuilder<'a> {
-    /// The one before, of which is kept what did not change.
+    /// The reusable state of the previous generation.
     before: &'a RetainedState,
-    /// What is built so far.
+    /// The generation under construction.
     next: &'a mut PendingGeneration,
-    /// What generations share.
+    /// The services that all generations share.
     parts: &'a mut SharedServices,
-    /// The keys that messages are signed with.
+    /// The TSIG keys.
     keys: Arc<TsigKeyring>,
-    /// What listeners do before a query reaches a block.
+    /// The socket options and settings of each listener.
     listeners: ListenerSetup,
     /// Zones and their blocks, by listener.
     routes: BTreeMap<ListenAddr, Vec<(Name, Arc<RuntimeBlock>)>>,
-    /// The listeners that have a block with `prometheus`.
+    /// The listeners that serve a block with a `prometheus` directive.
     exported: BTreeSet<ListenAddr>,
     predecessors: Arc<PreviousStanzas>,
 }
 
-// === impl Build ===
-
 impl<'a> GenerationBuilder<'a> {
-    /// Nothing built yet.
     pub(super) fn new(
         before: &'a RetainedState,
         next: &'a mut PendingGeneration,
@@ -64,7 +61,7 @@ impl<'a> GenerationBuilder<'a> {
         }
     }
 
-    /// Builds all of a configuration, block by block.
+    /// Builds the whole configuration, block by block.
     pub(super) async fn build(mut self, config: &ValidatedConfig) -> anyhow::Result<()> {
         self.keys = pipeline::keys(config);
         self.listeners = ListenerSetup::new(config, self.parts)?;
@@ -73,7 +70,7 @@ impl<'a> GenerationBuilder<'a> {
         }
         self.add_console(config);
         self.add_wan(config);
-        // Joyride tells its version where it serves names of containers.
+        // Like Joyride, serve the version endpoint if container names are served.
         if config
             .blocks
             .iter()
@@ -88,7 +85,7 @@ impl<'a> GenerationBuilder<'a> {
             let label = listener.label();
             let counted = self.exported.contains(&listener);
             let unrouted = counted.then(|| self.parts.server_families.block(&label, "dropped", ""));
-            // Several blocks may have a zone, each by its view.
+            // Several blocks may serve the same zone in different views.
             let mut seen = BTreeSet::new();
             let served = zones.iter().filter(|(zone, _)| seen.insert(zone));
             let served = served.map(|(zone, _)| (zone.clone(), listener));
@@ -257,7 +254,8 @@ impl<'a> GenerationBuilder<'a> {
         }
     }
 
-    /// Adds the pages and the API: at every `health` address, unless `console` says otherwise.
+    /// Adds the console and API endpoints: at every `health` address, unless the `console`
+    /// directive overrides that.
     fn add_console(&mut self, config: &ValidatedConfig) {
         let console = config.console.as_ref();
         let plan = &mut self.next.plan;
@@ -284,7 +282,8 @@ impl<'a> GenerationBuilder<'a> {
         plan.endpoints.extend(endpoints);
     }
 
-    /// Adds the public address, and `/raw` at every `health` address and at its own.
+    /// Adds the public address settings, and the `/raw` endpoint at every `health` address and at
+    /// the directive's own address.
     fn add_wan(&mut self, config: &ValidatedConfig) {
         let Some(wan) = &config.wan_address else {
             return;
@@ -311,7 +310,7 @@ impl<'a> GenerationBuilder<'a> {
             }));
     }
 
-    /// The `errors` directive of a block, at work.
+    /// Creates and starts the reporter for a block's `errors` directive.
     fn error_reporter(&mut self, directive: &config::ErrorLog) -> Arc<ErrorReporter> {
         let reporter = Arc::new(hooks::reporter(directive));
         let (running, stop) = (Arc::clone(&reporter), self.next.stop.clone());
@@ -323,7 +322,7 @@ impl<'a> GenerationBuilder<'a> {
     }
 }
 
-/// The names of a block by scheme and port, and the first key that has these.
+/// Groups a block's zones by scheme and port, each group with the location of its first key.
 fn by_port(block: &ServerBlock) -> BTreeMap<(Scheme, u16), (ConfigLocation, Vec<Name>)> {
     let mut ports = BTreeMap::new();
     for key in &block.keys {

@@ -1,5 +1,5 @@
-//! The listeners of a configuration. Of the blocks that share one, the first that has a
-//! directive about it decides.
+//! Builds the listener settings of a configuration. If several blocks share a listener, the first
+//! block with a given directive sets it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,21 +17,18 @@ use crate::location::ConfigLocation;
 use crate::services::SharedServices;
 use crate::{addresses, tls, translate};
 
-/// The listeners of a configuration.
+/// The settings of all listeners of a configuration.
 #[derive(Default)]
 pub(super) struct ListenerSetup {
-    /// The sockets and settings of each.
+    /// The socket options and settings of each listener.
     settings: BTreeMap<ListenAddr, (SocketOptions, ListenerSettings)>,
-    /// The addresses of the host. They can change while the configuration is built.
+    /// The host's addresses, read once because they can change while the configuration is built.
     pub(super) interfaces: Vec<HostInterfaceAddress>,
-    /// Tells clients of the encrypted ones; `None` if there are none.
+    /// The stage that advertises the encrypted listeners to clients, or `None` if there are none.
     discovery: Option<Arc<DiscoveryStage>>,
 }
 
-// === impl Listeners ===
-
 impl ListenerSetup {
-    /// Builds the listeners of a configuration.
     pub(super) fn new(config: &ValidatedConfig, parts: &SharedServices) -> anyhow::Result<Self> {
         let (watcher, running) = (&parts.certificates, parts.server.listeners());
         let mut listeners = Self::default();
@@ -71,7 +68,7 @@ impl ListenerSetup {
         Ok(listeners)
     }
 
-    /// The stages of a block for `zones`, behind discovery if that is for it to answer.
+    /// Returns `stages`, preceded by the discovery stage if `zones` includes the root.
     pub(super) fn with_discovery(
         &self,
         zones: &[Name],
@@ -88,7 +85,7 @@ impl ListenerSetup {
             .collect()
     }
 
-    /// Gives the routing of a listener its sockets and settings.
+    /// Applies a listener's socket options and settings to its routing.
     pub(super) fn configure(
         &mut self,
         addr: ListenAddr,
@@ -104,7 +101,7 @@ impl ListenerSetup {
     }
 }
 
-/// The blocks of each listener, in the order of the text.
+/// Returns the blocks of each listener, in configuration order.
 fn blocks_by_listener<'c>(
     config: &'c ValidatedConfig,
     interfaces: &[HostInterfaceAddress],
@@ -123,7 +120,7 @@ fn blocks_by_listener<'c>(
     Ok(listeners)
 }
 
-/// Whether a listener takes queries for all names, as a client expects of its resolver.
+/// Returns whether a listener serves the root zone, as clients expect of a resolver.
 fn serves_root(addr: ListenAddr, blocks: &[&ServerBlock]) -> bool {
     let mut keys = blocks.iter().flat_map(|block| &block.keys);
     keys.any(|key| {
@@ -133,7 +130,7 @@ fn serves_root(addr: ListenAddr, blocks: &[&ServerBlock]) -> bool {
     })
 }
 
-/// The settings of a listener, but for TLS.
+/// Builds the settings of a listener, except for TLS and rate limiting.
 fn settings(scheme: ListenScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
     let timeouts = first(blocks, |block| &block.timeouts);
     let https = first(blocks, |block| &block.https)
@@ -153,7 +150,7 @@ fn settings(scheme: ListenScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
     }
 }
 
-/// A directive of the first block that has it.
+/// Returns a directive from the first block that contains it.
 fn first<'b, T>(
     blocks: &[&'b ServerBlock],
     directive: fn(&ServerBlock) -> &Option<Located<T>>,
@@ -161,7 +158,7 @@ fn first<'b, T>(
     blocks.iter().find_map(|block| directive(block).as_ref())
 }
 
-/// Who may tell the addresses of clients.
+/// Converts a `proxyproto` directive to the policy for accepting PROXY protocol headers.
 fn proxies(directive: &config::ProxyProto) -> TrustedProxies {
     TrustedProxies {
         allowed: match directive.allow.as_slice() {

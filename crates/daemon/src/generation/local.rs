@@ -1,4 +1,4 @@
-//! The local names of a server block: its sources, and how queries ask them.
+//! Starts the name sources of a server block and sets up the layers that queries search.
 
 use std::sync::Arc;
 
@@ -14,23 +14,21 @@ use crate::services::SharedServices;
 use crate::source::{RunningSource, SourceConfig};
 use crate::startup::AwaitedSources;
 
-/// The local names of a block.
+/// The name sources of a server block and their table layers.
 pub(super) struct BlockSources {
-    /// The layers that have them, in the order in which they are asked.
+    /// The layers that queries search, in lookup order.
     pub(super) layers: Vec<LocalLayer>,
-    /// The layers of all its sources, also of those that no query asks.
+    /// The layers of all sources, including those that no query searches.
     sources: Vec<LayerId>,
-    /// How far their sources have come.
+    /// The loading progress of the sources.
     pub(super) startup: StartupProgress,
-    /// What counts the queries that reach them.
+    /// The hook that counts lookups in the layers.
     pub(super) lookups: Option<Arc<dyn LookupLog>>,
 }
 
-// === impl Local ===
-
 impl BlockSources {
-    /// The local names of a block. Its sources are those of `before` that did not change, and
-    /// new ones, which are then in `next`.
+    /// Sets up the sources of a block. Unchanged sources in `before` are reused; new ones are
+    /// started and added to `next`.
     pub(super) async fn build(
         block: &ServerBlock,
         before: &RetainedState,
@@ -71,7 +69,8 @@ impl BlockSources {
     }
 }
 
-/// The layer of a source, which is `awaited`: one that runs, or a new one.
+/// Returns the layer of a source, starting the source unless an identical one is running, and adds
+/// it to `awaited`.
 async fn source_layer(
     config: &dyn SourceConfig,
     awaited: &mut AwaitedSources,

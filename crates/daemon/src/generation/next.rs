@@ -1,4 +1,4 @@
-//! What is built for a configuration, and not served yet.
+//! A generation that has been built but is not served yet.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -20,63 +20,56 @@ use crate::location::ListenerLocations;
 use crate::publish::PlannedPublisher;
 use crate::source::SourceIdentity;
 
-/// What a generation has that the next one may keep.
+/// The state of a generation that the next one may reuse.
 #[derive(Default)]
 pub(super) struct RetainedState {
-    /// Its sources.
     pub(super) sources: SourceSet,
-    /// Its members of clusters.
     pub(super) clusters: Vec<RunningMember>,
-    /// Its caches.
     pub(super) caches: RetainedCaches,
 }
 
-/// A generation that is built and not served yet.
+/// A generation that has been built but is not served yet.
 pub(crate) struct PendingGeneration {
-    /// What it has that may last. Of its sources, these are the new ones: the others are
-    /// still with the generation before.
+    /// The state that later generations may reuse. Contains only the new sources; reused ones stay
+    /// with the previous generation until the switch.
     pub(super) retained: RetainedState,
-    /// What each of its sources was made from.
+    /// The identities of all sources that this generation uses, new or reused.
     pub(super) identities: HashSet<SourceIdentity>,
-    /// Ends what belongs to it alone.
+    /// Cancels the tasks that belong only to this generation.
     pub(super) stop: CancellationToken,
-    /// Begins what has to wait until it is served.
+    /// Cancelled when the generation starts serving, which releases the tasks that wait for that.
     pub(super) activated: CancellationToken,
-    /// What each listener routes, and where the admin endpoints are.
+    /// The DNS listeners and admin endpoints to open.
     pub(crate) plan: ListenPlan,
-    /// How long to go on after the signal to stop.
+    /// The time to keep serving after the shutdown signal.
     pub(super) lameduck: Duration,
-    /// The `consolidate` windows.
+    /// The reporters of the `errors` directives.
     pub(super) reporters: Vec<Arc<ErrorReporter>>,
-    /// Its server blocks, as people are told of them.
+    /// The server blocks, as the console sees them.
     pub(super) blocks: Vec<ActiveBlock>,
-    /// Directives in effect: server, zone and view, and the name.
+    /// The labels of the "plugin enabled" metric: server, zone and view, and the directive name.
     pub(super) enabled: BTreeSet<([String; 3], &'static str)>,
-    /// Its publishers.
     pub(super) publishers: Vec<PlannedPublisher>,
-    /// How it finds the public address.
+    /// The settings of public address discovery, if it is enabled.
     pub(super) wan: Option<WanSettings>,
 }
 
-/// What is to be listened on.
+/// The DNS listeners and admin endpoints that a configuration needs.
 #[derive(Default)]
 pub(crate) struct ListenPlan {
-    /// DNS listeners.
+    /// The routing of each DNS listener.
     pub(crate) routings: BTreeMap<ListenAddr, ListenerRouting>,
-    /// Admin endpoints.
     pub(crate) endpoints: Vec<AdminEndpoint>,
-    /// What `/ready` reports after it was ready once.
+    /// The behavior of `/ready` after the server has been ready once.
     pub(crate) monitor: ReadinessMode,
     /// Zones by listener, for the banner.
     pub(crate) zones: Vec<(Name, ListenAddr)>,
-    /// Who asks for all that.
+    /// The configuration location that requested each address, for error messages.
     pub(crate) locations: ListenerLocations,
 }
 
-// === impl Next ===
-
 impl PendingGeneration {
-    /// Nothing built yet. It ends with `stop`.
+    /// Creates an empty generation whose tasks are also cancelled by `stop`.
     pub(super) fn new(stop: &CancellationToken) -> Self {
         Self {
             retained: RetainedState::default(),

@@ -1,4 +1,4 @@
-//! The upstreams of a server block, and the cache before them.
+//! Builds the upstreams of a server block and the cache in front of them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,16 +23,15 @@ struct RetainedCache {
     cache: Arc<forward::ResponseCache>,
 }
 
-/// What a cache is made from.
+/// The configuration that a cache depends on. A cache survives a reload if its key is unchanged.
 #[derive(Clone, Debug, PartialEq)]
 struct CacheIdentity {
-    /// Zones of the server block.
+    /// The zones of the server block.
     zones: Arc<[Name]>,
-    /// The view of the server block, or nothing.
+    /// The view of the server block, or an empty string.
     view: String,
-    /// The directive.
     directive: config::CacheSettings,
-    /// Where it gets its answers.
+    /// The `forward` directives that fill the cache.
     forwards: Vec<config::ForwardStanza>,
 }
 
@@ -53,15 +52,16 @@ impl RetainedCaches {
     }
 }
 
-/// Returns the `forward` stanzas that are in service.
+/// Returns the `forward` stanzas of the active configuration.
 pub(super) fn predecessors(parts: &SharedServices) -> Arc<forward::PreviousStanzas> {
     let layout = parts.active_config.load();
     let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
     Arc::new(resolvers.flat_map(|it| it.stanzas()).cloned().collect())
 }
 
-/// The cache and the upstreams of a block, until `stop`. The cache is one of `before` if it
-/// can be kept, and is added to `next`.
+/// Builds the cache and upstreams of a block, which run until `stop` is cancelled. The cache is
+/// reused from `before` if possible, and is added to `next`. Returns `None` if the block has no
+/// `forward` directive.
 pub(super) async fn resolver(
     block: &ServerBlock,
     previous: Arc<forward::PreviousStanzas>,
@@ -75,7 +75,7 @@ pub(super) async fn resolver(
     }
     let zones: Arc<[Name]> = block.zones().cloned().collect();
     let context = {
-        // What it starts in the background belongs to the query runtime.
+        // The background tasks of the forwarder must run on the query runtime.
         let _queries = parts.queries.enter();
         forward::ForwardContext::new(
             parts.tasks.clone(),
@@ -113,8 +113,8 @@ pub(super) async fn resolver(
     Ok(Some(forward::Resolver::new(cache, stanzas, &context)))
 }
 
-/// A cache: the one of the generation before if nothing about it changed
-/// and it is not to begin anew.
+/// Returns the previous generation's cache if its configuration is unchanged and `flush_on_reload`
+/// is off, otherwise a new cache.
 fn cache(
     key: &CacheIdentity,
     block: &ServerBlock,

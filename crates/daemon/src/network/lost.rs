@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-/// How long an address has to be missing. A restart of an interface takes less.
+/// The time that an address must be missing before it is considered lost. Restarting an interface
+/// takes less.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// The most missing addresses that are remembered. Beyond that, the oldest is forgotten.
+/// The maximum number of missing addresses that are remembered. Beyond that, the oldest is dropped.
 const MAX_MISSING: usize = 1024;
 
 #[derive(Debug, Default)]
@@ -17,7 +18,7 @@ pub(super) struct LostAddresses {
 }
 
 impl LostAddresses {
-    /// Takes the addresses that the host has now, and returns those that it has lost.
+    /// Records the host's current addresses, and returns those that it has lost.
     pub(super) fn update(&mut self, present: BTreeSet<IpAddr>, now: Instant) -> BTreeSet<IpAddr> {
         let missing = &mut self.missing_since;
         missing.retain(|address, _| !present.contains(address));

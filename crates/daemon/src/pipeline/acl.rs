@@ -1,4 +1,4 @@
-//! The `acl` directive: who may ask what.
+//! The `acl` directive: access control by client network, zone and query type.
 
 use std::sync::Arc;
 
@@ -6,7 +6,8 @@ use portolan_config as config;
 use portolan_config::ServerBlock;
 use portolan_server::{Acl, AclAction, AclPolicy, AclRule, Families, QueryFilter};
 
-/// Makes the guard of a block for one of its listeners, by whose name it counts.
+/// Returns a factory for the block's ACL filter, given the listener label for its metrics. Returns
+/// `None` if the block has no `acl`.
 pub(super) fn query_filter(
     block: &ServerBlock,
     families: &Families,
@@ -19,12 +20,11 @@ pub(super) fn query_filter(
     (!block.acl.is_empty()).then_some(guard)
 }
 
-/// Returns the rules of a block, in the order of the text.
+/// Returns the rules of a block, in configuration order.
 pub(crate) fn rules(block: &ServerBlock) -> Arc<[AclRule]> {
     block.acl.iter().map(|rule| acl_rule(&rule.value)).collect()
 }
 
-/// A rule of `acl`.
 fn acl_rule(from: &config::Acl) -> AclRule {
     let policies = from.policies.iter().map(|policy| AclPolicy {
         action: match policy.action {

@@ -1,4 +1,4 @@
-//! The `chaos` directive: what the server says of itself.
+//! The `chaos` directive: answers CHAOS queries for the server's version, authors and host name.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use portolan_server::{ChaosStage, Stage};
 use crate::translate;
 use crate::version::VERSION;
 
-/// The stage of a block that has the directive.
+/// Returns the `chaos` stage if the block contains the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
     let chaos = block.chaos.iter().map(|chaos| {
         let version = chaos.version.clone();

@@ -1,11 +1,12 @@
-//! The `dns64` directive: IPv6 addresses for names that have IPv4 ones alone.
+//! The `dns64` directive: synthesizes IPv6 addresses for names that only have IPv4 addresses.
 
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_server::{Dns64Filter, Families, ResponseFilter};
 
-/// Makes the finisher of a block for one of its listeners, by whose name it counts.
+/// Returns a factory for the block's DNS64 filter, given the listener label for its metrics.
+/// Returns `None` if the block has no `dns64`.
 pub(super) fn response_filter(
     block: &ServerBlock,
     families: &Families,

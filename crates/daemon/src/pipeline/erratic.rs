@@ -1,11 +1,11 @@
-//! The `erratic` directive: bad answers, so that clients can be tested.
+//! The `erratic` directive: drops, truncates or delays responses, for testing clients.
 
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_server::{ErraticStage, Stage};
 
-/// The stage of a block that has the directive.
+/// Returns the `erratic` stage if the block contains the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
     let erratic = block.erratic.iter().map(|from| {
         Arc::new(ErraticStage {

@@ -1,5 +1,5 @@
-//! What `k8s_gateway` changes about unknown names: they fail until the objects are listed, and
-//! the names of its name servers never fall through.
+//! The effect of `k8s_gateway` on unknown names: they get SERVFAIL until the Kubernetes objects are
+//! listed, and the names of its name servers never fall through.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,26 +12,22 @@ use portolan_table::{LayerId, LayerLookup, RecordTable};
 
 use super::zones::LocalNames;
 
-/// A stage around the zones of a block.
+/// A stage that wraps a block's zone stage to apply the `k8s_gateway` rules for unknown names.
 pub(super) struct GatewayStage {
-    /// The sources of the directives.
+    /// The sources of the `k8s_gateway` directives.
     sources: Vec<Arc<KubernetesHandle>>,
-    /// The name servers of their zones.
+    /// The name servers of the directives' zones.
     servers: Vec<Name>,
-    /// How far the sources of the block have come.
+    /// The loading progress of the block's sources.
     startup: StartupProgress,
-    /// The names of local stages.
     table: Arc<RecordTable>,
     /// The layers of the block.
     layers: Vec<LayerId>,
-    /// What answers from its zones, if it has any.
+    /// The wrapped zone stage, if the block has zones.
     zones: Option<Arc<dyn Stage>>,
 }
 
-// === impl Gateways ===
-
 impl GatewayStage {
-    /// Those of a block.
     pub(super) fn new(
         block: &ServerBlock,
         local: &LocalNames<'_>,
@@ -53,7 +49,7 @@ impl GatewayStage {
         }
     }
 
-    /// The stages in place of that of the zones: the same, if the block lacks the directive.
+    /// Wraps the zone stage, or returns it unchanged if the block has no answering `k8s_gateway`.
     pub(super) fn wrap(self, zones: Option<Arc<dyn Stage>>) -> Vec<Arc<dyn Stage>> {
         match self.sources.is_empty() {
             true => zones.into_iter().collect(),
@@ -61,15 +57,16 @@ impl GatewayStage {
         }
     }
 
-    /// Whether a question would be denied or passed on now, because no stage has its name.
+    /// Returns whether `result` denies or passes on the query, and no local layer contains the
+    /// name.
     fn is_unknown_name(&self, qname: &Qname, qtype: Rtype, result: &StageResult) -> bool {
-        // While the block waits for its sources, it holds such questions back itself.
+        // While the block waits for its sources, it holds such queries back itself.
         let is_denied = match result {
             StageResult::Next | StageResult::Denied(_) => !self.startup.is_waiting(),
             StageResult::Reply(reply, _) if reply.rcode == Rcode::NXDOMAIN => {
                 !self.startup.is_waiting()
             }
-            // The name of a zone exists before its addresses do.
+            // A zone's apex exists before its addresses are known.
             StageResult::Reply(reply, _) => {
                 matches!(qtype, Rtype::A | Rtype::AAAA)
                     && reply.records.iter().any(|it| {
@@ -104,7 +101,7 @@ impl Stage for GatewayStage {
 
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let (qname, qtype) = (&request.query.qname, request.query.qtype);
-        // Read before the zones: they have the names by the time that this changes.
+        // Read this before the zones, which already contain the names by the time it turns false.
         let is_awaited = self.sources.iter().any(|source| source.awaits(qname));
         match self
             .zones

@@ -1,4 +1,4 @@
-//! The `loadbalance` directive: its weights, read and followed.
+//! The `loadbalance` directive, including loading and reloading its weights.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,8 @@ const BAD_WEIGHTS_FILE: ProblemKind = ProblemKind::warning("bad_weights_file");
 /// The size limit of a file of weights, in bytes.
 const MAX_FILE_SIZE: u64 = 16 << 20;
 
-/// What orders the addresses in the responses of a block.
+/// Returns the filter that orders the addresses in a block's responses, if the block contains the
+/// directive.
 pub(super) fn response_filter(
     block: &ServerBlock,
     tasks: &TaskTracker,
@@ -35,7 +36,7 @@ pub(super) fn response_filter(
     Ok(Some(Arc::new(order)))
 }
 
-/// A directive at work. Its weights are loaded now and followed until `stop`.
+/// Builds the load balancer. Its weights are loaded now and reloaded until `stop` is cancelled.
 fn start(
     directive: &config::LoadBalance,
     tasks: &TaskTracker,
@@ -58,7 +59,6 @@ fn start(
     Ok(LoadBalanceFilter::new(weights, directive.prefer.clone()))
 }
 
-/// Reads a file of weights.
 fn read_weights(file: &Path) -> anyhow::Result<AddressWeights> {
     let name = file.display();
     let bytes = portolan_text::file::read(file, MAX_FILE_SIZE).with_context(|| name.to_string())?;
@@ -66,8 +66,8 @@ fn read_weights(file: &Path) -> anyhow::Result<AddressWeights> {
     AddressWeights::parse(&text).with_context(|| name.to_string())
 }
 
-/// Reads a file of weights again and again. A file with a mistake leaves the
-/// weights as they are, and is a problem until it is fixed.
+/// Reloads a file of weights every `interval`. An invalid file leaves the weights unchanged and
+/// raises a problem until it is fixed.
 async fn reload_weights(
     file: Box<Path>,
     interval: Duration,

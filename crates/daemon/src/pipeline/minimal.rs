@@ -1,11 +1,11 @@
-//! The `minimal` directive: answers without what nobody has asked for.
+//! The `minimal` directive: removes unrequested records from responses.
 
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_server::{MinimalResponseFilter, ResponseFilter};
 
-/// The finisher of a block that has the directive.
+/// Returns the `minimal` response filter if the block contains the directive.
 pub(super) fn response_filter(block: &ServerBlock) -> Option<Arc<dyn ResponseFilter>> {
     block
         .minimal

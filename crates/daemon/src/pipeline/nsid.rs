@@ -1,4 +1,4 @@
-//! The `nsid` directive: clients may ask for the name of the server.
+//! The `nsid` directive: returns the server's identifier to clients that request it.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use portolan_server::{NsidFilter, ResponseFilter};
 
 use crate::translate;
 
-/// The finisher of a block that has the directive.
+/// Returns the `nsid` response filter if the block contains the directive.
 pub(super) fn response_filter(block: &ServerBlock) -> Option<Arc<dyn ResponseFilter>> {
     let name = block.nsid.as_ref()?.value.clone();
     let name = name.unwrap_or_else(translate::host_name);

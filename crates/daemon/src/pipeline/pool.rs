@@ -1,4 +1,5 @@
-//! What pools do to each response: weights, `answer N`, and short denials within zones.
+//! The response filter of pools: applies weights and `answer N`, and shortens the TTL of negative
+//! answers within zones.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -17,11 +18,13 @@ use super::zones::{aliases, rebase};
 use crate::active_zones::has_zones;
 use crate::addresses::from_rdata;
 
-/// The pools of a block, by name.
+/// A response filter that selects and orders the addresses of a block's pools, which it indexes by
+/// name.
 #[derive(Debug)]
 struct PoolSelector(HashMap<Name, SharedPool>);
 
-/// The finisher of a block, if its pools need one: without it the block keeps the short way.
+/// Returns the response filter for a block's pools, or `None` if they need none, which keeps the
+/// block on the fast path.
 pub(super) fn response_filter(
     block: &ServerBlock,
     resolved: &[SharedPool],
@@ -51,10 +54,8 @@ pub(super) fn response_filter(
     Some(Arc::new(PoolSelector(pools)))
 }
 
-// === impl Draw ===
-
 impl PoolSelector {
-    /// The pool that has a name, or the closest wildcard above it.
+    /// Returns the pool for `name`, or for the closest wildcard above it.
     fn find(&self, name: &Name) -> Option<Guard<Arc<PoolDefinition>>> {
         let pool = self.0.get(name).or_else(|| {
             let mut above = std::iter::successors(name.parent(), Name::parent);
@@ -97,11 +98,12 @@ impl ResponseFilter for PoolSelector {
         let ZoneAnswer {
             reply, unsigned, ..
         } = answer;
-        // What is not signed here is drawn last, from what `localise_queries` leaves.
+        // Answers that are not signed here are selected last, from the addresses that
+        // `localise_queries` leaves.
         if unsigned.is_empty() {
             return;
         }
-        // A signature for the usual TTL holds for the short one, too.
+        // A signature made for the regular TTL is also valid for the short one.
         for set in unsigned {
             if matches!(set.rtype, Rtype::A | Rtype::AAAA)
                 && set.ttl == SHORT_TTL
@@ -116,14 +118,15 @@ impl ResponseFilter for PoolSelector {
             && let Some(first) = reply.records.iter().find(|it| is_answer(it, query.qtype))
             && let Some(pool) = self.find(&first.owner).filter(|pool| pool.answer.is_some())
         {
-            // A query that has waited for a signature begins anew, and has to draw the same.
+            // A query that waited for a signature is restarted, and must select the same addresses.
             let hash = self.0.hasher().hash_one((query.id, request.client));
             select_addresses(&pool, reply, query.qtype, (hash >> 32) as u32);
         }
     }
 }
 
-/// Puts drawn addresses in the place of those of an answer. What is signed loses none.
+/// Replaces the addresses of an answer with the pool's selection. A signed RRset is only reordered,
+/// never reduced.
 fn select_addresses(pool: &PoolDefinition, reply: &mut DecodedReply, qtype: Rtype, random: u32) {
     let answers = || reply.records.iter().filter(|it| is_answer(it, qtype));
     let addresses: Vec<IpAddr> = answers().filter_map(|it| from_rdata(&it.rdata)).collect();
@@ -147,7 +150,7 @@ fn select_addresses(pool: &PoolDefinition, reply: &mut DecodedReply, qtype: Rtyp
     });
 }
 
-/// Whether a record is in the answer, and of a type.
+/// Returns whether a record is in the answer section and has type `rtype`.
 fn is_answer(record: &ReplyRecord, rtype: Rtype) -> bool {
     record.section == Section::Answer && record.rtype == rtype
 }

@@ -1,4 +1,4 @@
-//! The `rewrite` directive: another question in place of the client's.
+//! The `rewrite` directive: rewrites queries and their responses.
 
 use std::sync::Arc;
 
@@ -10,14 +10,15 @@ use portolan_server::{
 };
 use regex::Regex;
 
-/// The rules of a block, one after another.
+/// Returns the filter that applies a block's `rewrite` rules in order, or `None` if there are none.
 pub(super) fn query_filter(block: &ServerBlock) -> Option<Arc<dyn QueryFilter>> {
     let rules = block.rewrite.iter();
     let rules: Vec<_> = rules.filter_map(|rule| rewrite_rule(&rule.value)).collect();
     (!rules.is_empty()).then(|| Arc::new(RewriteFilter { rules }) as _)
 }
 
-/// A rule of `rewrite`. Its patterns were read with the configuration.
+/// Translates a `rewrite` rule. Its patterns were validated with the configuration, so `None` is
+/// not expected.
 fn rewrite_rule(from: &config::Rewrite) -> Option<RewriteRule> {
     let step = match &from.step {
         config::RewriteAction::Name { from, to, answers } => {
@@ -36,7 +37,7 @@ fn rewrite_rule(from: &config::Rewrite) -> Option<RewriteRule> {
             RewriteStep::Name(NameRewrite {
                 from: name_match(from)?,
                 to: to.clone(),
-                // CoreDNS puts whole names back without being told to.
+                // CoreDNS reverts exact-name rewrites in the response automatically.
                 reverts: from.kind == config::NameMatchKind::Exact
                     || answers.contains(&config::AnswerRule::Auto),
                 owners: owners.collect(),
@@ -64,7 +65,7 @@ fn rewrite_rule(from: &config::Rewrite) -> Option<RewriteRule> {
     })
 }
 
-/// A rule about EDNS options.
+/// Translates a rule that rewrites EDNS options.
 fn option_rule(from: &config::EdnsOptionRule) -> OptionRewrite {
     OptionRewrite {
         code: from.code,
@@ -90,7 +91,7 @@ fn option_rule(from: &config::EdnsOptionRule) -> OptionRewrite {
     }
 }
 
-/// Names as `rewrite` compares them.
+/// Translates a name pattern. Returns `None` if its regular expression is invalid.
 fn name_match(from: &config::NamePattern) -> Option<NameMatch> {
     let text = from.text.clone();
     Some(match from.kind {

@@ -1,4 +1,4 @@
-//! The `template` directive: answers made from the question.
+//! The `template` directive: generates answers from the query.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use regex::Regex;
 
 use crate::translate;
 
-/// The directives of a block, one stage each.
+/// Returns one stage for each `template` directive of a block.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
     let templates = block.template.iter();
     let templates = templates.map(|from| Arc::new(template(&from.value, block.view_name())) as _);
     templates.collect()
 }
 
-/// A `template` directive. Its patterns and templates were read with the
+/// Translates a `template` directive. Its patterns and templates were validated with the
 /// configuration.
 fn template(from: &config::Template, view: &str) -> TemplateStage {
     let patterns = from.patterns.iter();

@@ -1,4 +1,5 @@
-//! The `transfer` directive: who gets the zones of a block, and who is told of changes.
+//! The `transfer` directive: which clients may transfer a block's zones, and which secondaries are
+//! notified of changes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -20,24 +21,23 @@ use tokio_util::task::TaskTracker;
 
 use super::zones::BlockZones;
 
-/// What transfers have in common, whatever the configuration in effect.
+/// The limits, metrics and journals that all zone transfers share across reloads.
 pub(crate) struct TransferServices {
-    /// How many go out at a time.
+    /// Limits the number of concurrent outgoing transfers.
     limiter: Arc<TransferLimiter>,
-    /// Transfers that ended.
+    /// Counts finished transfers.
     transfers: IntCounterVec,
-    /// Versions that secondaries were told of.
+    /// Counts NOTIFY messages.
     notifies: IntCounterVec,
-    /// When copies expire.
+    /// The expiry time metrics of secondary zones.
     expires: ExpiryMetrics,
-    /// The journals of each block, by its keys: a reload keeps them.
+    /// The journals of each block, indexed by its keys and bind addresses so that they survive a
+    /// reload.
     journals: Mutex<BTreeMap<String, Weak<ArcSwap<JournalSet>>>>,
 }
 
-// === impl TransferParts ===
-
 impl TransferServices {
-    /// Registers the figures.
+    /// Creates the shared state and registers its metrics.
     pub(crate) fn new(registry: &Registry) -> anyhow::Result<Self> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
             let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
@@ -61,7 +61,7 @@ impl TransferServices {
         })
     }
 
-    /// What copies of other servers' zones share.
+    /// Creates the limits and metrics that all secondary zones share.
     pub(crate) fn secondary_shared(&self) -> SecondaryShared {
         SecondaryShared {
             transfer_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_TRANSFERS)),
@@ -72,8 +72,9 @@ impl TransferServices {
         }
     }
 
-    /// What hands the zones of a block over, if there is a directive that says so.
-    /// Secondaries are told of them from `begun` to `stop`.
+    /// Builds the handler of a block's outgoing transfers, or returns `None` if it has no
+    /// `transfer` directive. Secondaries are notified from the time `activated` is cancelled until
+    /// `stop` is.
     pub(super) fn transfers(
         &self,
         block: &ServerBlock,
@@ -95,7 +96,7 @@ impl TransferServices {
         );
         let (versions, activated) = (zones.transferred.versions(), activated.clone());
         let notify = async move {
-            // Whoever is told asks at once.
+            // A notified secondary queries immediately, so wait until the zones are served.
             activated.cancelled().await;
             notifier.run(versions).await;
         };
@@ -114,7 +115,7 @@ impl TransferServices {
         }))
     }
 
-    /// The journals of a block: those that it had before, or new ones.
+    /// Returns the block's journals from the previous configuration, or new ones.
     fn journals_of(&self, block: &ServerBlock) -> Arc<ArcSwap<JournalSet>> {
         let mut known = self.journals.lock().unwrap_or_else(PoisonError::into_inner);
         known.retain(|_, journals| journals.strong_count() > 0);
@@ -128,7 +129,7 @@ impl TransferServices {
     }
 }
 
-/// Somebody who gets zones.
+/// Translates a `to` entry into a client that may transfer zones.
 fn client(to: &config::TransferGrant) -> TransferClient {
     TransferClient {
         network: match to.clients {
@@ -140,7 +141,7 @@ fn client(to: &config::TransferGrant) -> TransferClient {
     }
 }
 
-/// The servers that a directive names, to be told of changes.
+/// Returns the secondaries to notify: the servers that a directive lists by address.
 fn secondaries(transfer: &config::Transfer, keys: &TsigKeyring) -> Vec<NotifyTarget> {
     let secondary = |to: &config::TransferGrant| {
         let TransferClients::Server(server) = to.clients else {

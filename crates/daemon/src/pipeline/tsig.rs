@@ -6,14 +6,15 @@ use portolan_config::{ServerBlock, TsigRequirement, ValidatedConfig};
 use portolan_server::TsigPolicy;
 use portolan_tsig::TsigKeyring;
 
-/// The keys of all blocks: each may use them.
+/// Collects the TSIG keys of all blocks. Every block may use any of them.
 pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
     let directives = config.blocks.iter().filter_map(|block| block.tsig.as_ref());
     let keys = directives.flat_map(|tsig| &tsig.keys);
     Arc::new(keys.map(|key| key.value.clone()).collect())
 }
 
-/// What verifies the messages of a block: it has the directive, or names a key.
+/// Returns the TSIG verifier of a block that contains the directive or refers to a key, otherwise
+/// `None`.
 pub(super) fn tsig(block: &ServerBlock, keys: &Arc<TsigKeyring>) -> Option<Arc<TsigPolicy>> {
     let keys = Arc::clone(keys);
     let tsig = match &block.tsig {
@@ -34,7 +35,7 @@ pub(super) fn tsig(block: &ServerBlock, keys: &Arc<TsigKeyring>) -> Option<Arc<T
     Some(Arc::new(tsig))
 }
 
-/// What has to be signed; `None` for all.
+/// Returns the values that require a signature, or `None` if all do.
 fn required_values<T: Clone>(required: &TsigRequirement<T>) -> Option<Vec<T>> {
     match required {
         TsigRequirement::All => None,

@@ -1,10 +1,10 @@
-//! The `view` directive: which queries a block is for.
+//! The `view` directive: selects the queries that a server block handles.
 
 use portolan_config::ServerBlock;
 use portolan_expression::Expression;
 use portolan_server::ViewConditions;
 
-/// Which queries a block is for. The conditions were read with the configuration.
+/// Compiles the block's view conditions, which were validated with the configuration.
 pub(super) fn view(block: &ServerBlock) -> ViewConditions {
     let conditions = block.view.iter().flat_map(|view| &view.conditions);
     ViewConditions(

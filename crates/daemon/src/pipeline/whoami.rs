@@ -1,11 +1,11 @@
-//! The `whoami` directive: the client is told its own address.
+//! The `whoami` directive: answers with the client's own address.
 
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_server::{Stage, WhoamiStage};
 
-/// The stage of a block that has the directive.
+/// Returns the `whoami` stage if the block contains the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
     let whoami = block.whoami.as_ref().map(|_| Arc::new(WhoamiStage) as _);
     whoami.into_iter().collect()

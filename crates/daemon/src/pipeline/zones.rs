@@ -1,5 +1,5 @@
-//! The zones of server blocks. Each directive hands in its own, as they are at any time
-//! ([`Given`]); together they are what queries, transfers and NOTIFY read
+//! The zones of server blocks. Each directive provides the current state of its own zones
+//! ([`DirectiveZones`]). They are merged into the zones that queries, transfers and NOTIFY use
 //! ([`ServedZones`]).
 
 mod assembly;
@@ -54,81 +54,79 @@ pub(crate) use self::files::check;
 pub(super) use self::names::rebase;
 pub(super) use self::synthesized::aliases;
 
-/// What keeps zones true to where they come from, whatever the configuration in effect.
+/// The services that load zones and keep them up to date, shared across reloads.
 pub(crate) struct ZoneServices {
-    /// For `file` and `auto`.
+    /// The zone files of `file` and `auto` directives.
     files: ZoneFileTasks,
-    /// For `secondary`.
+    /// The zones of `secondary` directives.
     secondary_zones: SecondaryTasks,
-    /// The names of local stages.
+    /// The record table, whose names are merged into the zones.
     table: Arc<RecordTable>,
-    /// Tells when these change.
+    /// The table builder, which signals changes to the table.
     builder: BuilderHandle,
-    /// The serials that were given.
+    /// The serials assigned so far.
     serials: SerialRegistry,
-    /// For `dnssec`.
+    /// The shared state of `dnssec` directives.
     signing: SigningServices,
-    /// What zones count.
+    /// The zone metrics.
     families: ZoneMetrics,
 }
 
-/// What a block knows of names beside its zones.
+/// The local name sources of a block, which are merged into its zones.
 pub(crate) struct LocalNames<'a> {
-    /// The local stages.
+    /// The table layers of the block, in lookup order.
     pub(crate) layers: &'a [LocalLayer],
-    /// The sources of its `k8s_gateway` directives that answer, in their order.
+    /// The sources of the block's answering `k8s_gateway` directives, in order.
     pub(crate) gateways: Vec<Arc<KubernetesHandle>>,
-    /// How far their sources have come.
+    /// The loading progress of the sources.
     pub(crate) startup: StartupProgress,
-    /// Other members of a cluster that have them too.
+    /// The exchange of zone versions with the other cluster members, if the block is clustered.
     pub(crate) versions: Option<ZoneVersionExchange>,
 }
 
-/// The zones of one directive.
+/// The zones that one directive provides.
 struct DirectiveZones {
-    /// Name of the directive.
+    /// The name of the directive.
     plugin: &'static str,
-    /// The zones as they are now.
+    /// The current state of the zones.
     zones: watch::Receiver<ZoneMap>,
-    /// Where their serials come from.
+    /// The source of the zones' serials.
     serial_source: SerialSource,
-    /// By apex, which names that do not exist go on to the next stage.
+    /// For each apex, the nonexistent names that fall through to the next stage.
     fallthrough: Vec<(Name, Fallthrough)>,
-    /// What follows their origin, for as long as somebody has it.
+    /// Keeps the task that loads the zones alive.
     _origin: Arc<dyn Any + Send + Sync>,
 }
 
-/// Where the serials of a zone come from.
+/// The source of a zone's SOA serials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum SerialSource {
-    /// From where the zone does, as long as they rise.
+    /// The serials of the zone's origin, such as its file, as long as they increase.
     #[default]
     Origin,
-    /// From the clock: seconds of Unix time.
+    /// The clock, in seconds of Unix time.
     Clock,
-    /// From another server, which knows what it has given to whom.
+    /// The primary server's serials, unchanged, because it tracks which versions its secondaries
+    /// have.
     Primary,
 }
 
 /// The zones of a server block.
 pub(super) struct BlockZones {
-    /// The versions that secondaries get.
+    /// The zone versions that are transferred to secondaries.
     pub(super) transferred: ServedZones,
-    /// The zones within these are never sent as changes.
+    /// Zones at or below these names are always transferred in full, never incrementally.
     pub(super) always_whole: Vec<Name>,
-    /// The zones for people.
+    /// The zones, for the console.
     pub(super) active: ActiveZones,
-    /// What answers queries from them.
+    /// The stage that answers queries from the zones.
     pub(super) stage: Arc<dyn Stage>,
-    /// What hears that one has changed elsewhere.
+    /// The handler of NOTIFY messages for secondary zones.
     pub(super) notified: Option<Arc<dyn NotifyHandler>>,
 }
 
-// === impl ZoneOrigins ===
-
 impl ZoneServices {
-    /// Follows nothing yet. The names of local stages are in `table`, which `builder`
-    /// writes.
+    /// Creates the services, with no zones yet. `builder` writes the local names to `table`.
     pub(crate) fn new(
         table: Arc<RecordTable>,
         builder: BuilderHandle,
@@ -148,18 +146,17 @@ impl ZoneServices {
         })
     }
 
-    /// The names of local stages.
     pub(super) fn table(&self) -> Arc<RecordTable> {
         Arc::clone(&self.table)
     }
 
-    /// Makes readiness wait for the first copies of zones that are new.
+    /// Delays readiness until new secondary zones have been transferred for the first time.
     pub(crate) fn gate_readiness(&self, readiness: &ReadinessGate) {
         self.secondary_zones.gate_readiness(readiness);
     }
 
-    /// The zones of a block, if it has some, with its local names. Their changes are served
-    /// until `stop`.
+    /// Builds the zones of a block, merged with its local names, and keeps them updated until
+    /// `stop` is cancelled. Returns `None` if the block has no zones.
     pub(super) async fn serve(
         &self,
         block: &ServerBlock,
@@ -171,7 +168,7 @@ impl ZoneServices {
     ) -> anyhow::Result<Option<BlockZones>> {
         let block_keys = block.keys.iter().map(|key| format!("{:?}", key.value));
         let block_id: String = block_keys.chain([block.view_name().to_owned()]).collect();
-        // The first directive that has a zone counts.
+        // If several directives provide the same zone, the first one wins.
         let (secondary_zones, notified) = self.secondary_zones.for_block(block, &block_id, keys);
         let directive_zones = [
             self.files.for_block(block).await?,
@@ -228,7 +225,8 @@ impl ZoneServices {
             Some(it) => (Some(it.signers), Some(it.stage), it.transferred),
             None => (None, None, served.clone()),
         };
-        // Members of a cluster give one serial to one content, but each has signatures of its own.
+        // Cluster members use the same serial for the same content, but each has its own
+        // signatures.
         let signed = block.dnssec.as_ref().filter(|_| local.versions.is_some());
         let always_whole = signed.map(|it| it.zones.clone()).unwrap_or_default();
         let around = (local.startup, local.versions);

@@ -1,25 +1,21 @@
-//! Who the process is to be.
+//! Resolves the user and groups that the process switches to.
 
 use std::ffi::CString;
 
 use anyhow::Context as _;
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 
-/// A user, with the groups that come with it.
+/// A system user with its primary and supplementary groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UserAccount {
-    /// The user.
     pub(crate) uid: Uid,
-    /// Its group.
     pub(crate) gid: Gid,
-    /// The further groups that the system lists for it.
+    /// The supplementary groups that the system lists for the user.
     pub(crate) groups: Vec<Gid>,
 }
 
-// === impl Account ===
-
 impl UserAccount {
-    /// The account that container images have for this, and that Joyride had.
+    /// Returns the default account in containers, `1000:1000`, which Joyride also uses.
     pub(crate) fn container_default() -> Self {
         Self {
             uid: Uid::from_raw(DEFAULT_ID),
@@ -28,9 +24,8 @@ impl UserAccount {
         }
     }
 
-    /// Reads `USER[:GROUP]`, each a name or a number. The group is the user's
-    /// own unless one is given; for a number that the system does not know, it
-    /// is that number.
+    /// Parses `USER[:GROUP]`, each a name or a number. The group defaults to the user's primary
+    /// group, or to the UID if the system does not know the user.
     pub(crate) fn parse(text: &str) -> anyhow::Result<Self> {
         let (user, group) = match text.split_once(':') {
             Some((user, group)) => (user, Some(group)),
@@ -39,7 +34,7 @@ impl UserAccount {
         let (uid, known) = match user.parse() {
             Ok(number) => {
                 let uid = Uid::from_raw(number);
-                // A system without a list of users knows nobody.
+                // A numeric ID is valid even without a user database.
                 (uid, User::from_uid(uid).ok().flatten())
             }
             Err(_) => {
@@ -60,7 +55,7 @@ impl UserAccount {
     }
 }
 
-/// Reads the name or the number of a group.
+/// Parses a group name or number.
 fn parse_group(text: &str) -> anyhow::Result<Gid> {
     if let Ok(number) = text.parse() {
         return Ok(Gid::from_raw(number));
@@ -69,7 +64,7 @@ fn parse_group(text: &str) -> anyhow::Result<Gid> {
     Ok(group.context("there is no such group")?.gid)
 }
 
-/// The groups that the system lists for a user.
+/// Returns the groups that the system lists for a user.
 fn groups_of(user: &User) -> Vec<Gid> {
     CString::new(user.name.as_str())
         .ok()
@@ -77,14 +72,13 @@ fn groups_of(user: &User) -> Vec<Gid> {
         .unwrap_or_default()
 }
 
-/// Number of the usual user and of its group.
+/// The UID and GID of the default account in containers.
 const DEFAULT_ID: u32 = 1000;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// User and group as numbers.
     fn parse_ids(text: &str) -> anyhow::Result<(u32, u32)> {
         let account = UserAccount::parse(text)?;
         Ok((account.uid.as_raw(), account.gid.as_raw()))

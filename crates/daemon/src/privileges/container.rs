@@ -1,29 +1,27 @@
-//! Whether the process is what a container consists of.
+//! Detects whether this process is the main process of a container.
 //!
-//! Somebody who starts the program by hand as root, on a host or in a shell of
-//! a container, does not expect it to become somebody else. Where the program
-//! is all that a container runs, nobody is there to say so, and root is likely
-//! just the default.
+//! A user who starts the program by hand as root, on a host or in a container's shell, does not
+//! expect it to switch users. If the program is all that a container runs, root is probably just
+//! the default.
 
 use std::path::Path;
 
 use nix::unistd::{Pid, getppid};
 
-/// Whether a container runs this process and nothing else but its init.
+/// Returns whether a container runs only this process, apart from an init.
 pub(crate) fn is_main_process() -> bool {
     let marked = MARKER_FILES.iter().any(|mark| Path::new(mark).exists());
     is_main(Pid::this().as_raw(), getppid().as_raw(), marked)
 }
 
-/// Decides by the numbers of the process and of its parent, and by whether the
-/// runtime has left a mark.
+/// Decides from the process ID, the parent's ID, and whether a container marker file exists.
 fn is_main(pid: i32, parent: i32, marked: bool) -> bool {
-    // Not every runtime leaves a mark, but outside of containers the first
-    // process is the init of the host. `docker run --init` puts one before us.
+    // Not every runtime creates a marker file, but outside a container PID 1 is the host's init.
+    // `docker run --init` makes an init our parent.
     pid == 1 || (marked && parent == 1)
 }
 
-/// Files by which Docker and Podman mark a container.
+/// The marker files that Docker and Podman create in a container.
 const MARKER_FILES: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
 #[cfg(test)]
@@ -38,7 +36,7 @@ mod tests {
             (7, 1, true, true),
             // A service of the host's init.
             (700, 1, false, false),
-            // Somebody's shell, on a host and in a container.
+            // Started from a shell, on a host and in a container.
             (700, 600, false, false),
             (700, 600, true, false),
             // `docker exec`

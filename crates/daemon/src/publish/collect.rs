@@ -1,5 +1,5 @@
-//! `names all` and `publish_only`: what the sources of a block answer or want becomes what the
-//! block wants.
+//! `names all` and `publish_only`: collects the records that a block's sources serve or request
+//! into the block's desired state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,26 +19,27 @@ use tokio_util::task::TaskTracker;
 
 use crate::source::{PublishInput, RunningSource};
 
-/// Keeps the wishes of a block up to date.
+/// The task that merges the records of all of a block's sources into its desired state.
 pub(crate) struct DesiredCollector {
-    /// The source that leads the block.
+    /// The block's primary source, which receives the merged records.
     lead: PublishInput,
-    /// The sources, in the order in which queries ask them.
+    /// The sources, in lookup order.
     sources: Vec<PublishInput>,
-    /// Whether each has said what it has.
+    /// For each source, whether it has loaded completely.
     complete: Vec<watch::Receiver<bool>>,
     /// The zones of the block.
     zones: Vec<Name>,
-    /// The publishers of all names, and their zones if the configuration has them.
+    /// The name and configured zones of each publisher with `names all`.
     publishers: Vec<(Arc<str>, Vec<Name>)>,
     /// Whether the names in Traefik's files point to `wan`.
     traefik_is_wan: bool,
 }
 
-/// Changes within this time are gathered together.
+/// The delay that batches changes into one merge.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
-/// The source whose wishes are those of its block: the one that a cluster shares, else the first.
+/// Returns the source that holds the block's desired state: the one shared with a cluster,
+/// otherwise the first that has one.
 pub(crate) fn primary_source<'a>(sources: &[&'a RunningSource]) -> Option<&'a RunningSource> {
     sources
         .iter()
@@ -47,10 +48,9 @@ pub(crate) fn primary_source<'a>(sources: &[&'a RunningSource]) -> Option<&'a Ru
         .min_by_key(|it| it.election().is_none())
 }
 
-// === impl Gatherer ===
-
 impl DesiredCollector {
-    /// That of a block with these sources, if it publishes all names.
+    /// Creates the collector for a block with these sources. Returns `None` if none of them
+    /// provides input for publishers.
     pub(crate) fn new(block: &ServerBlock, sources: &[&RunningSource]) -> Option<Self> {
         let loads = sources.iter().flat_map(|it| it.loads());
         let takes_all = block.publish.iter().any(|it| it.all_names);
@@ -80,19 +80,19 @@ impl DesiredCollector {
         })
     }
 
-    /// Whether it has gathered once.
+    /// Returns a receiver for whether the first merge has finished.
     pub(crate) fn is_collected(&self) -> watch::Receiver<bool> {
         self.lead.is_collected.subscribe()
     }
 
-    /// Starts it, after the one before it was told to stop. That one has gathered for other
-    /// zones and sources, so new publishers wait for this one.
+    /// Spawns the collector after its predecessor was cancelled. The predecessor's result covers
+    /// other zones and sources, so new publishers wait for this one.
     pub(crate) fn spawn(self, tasks: &TaskTracker, stop: CancellationToken) {
         self.lead.is_collected.send_replace(false);
         tasks.spawn(stop.clone().run_until_cancelled_owned(self.run(stop)));
     }
 
-    /// Follows the sources, once all have said what they have.
+    /// Waits until all sources have loaded, then merges their records after each change.
     async fn run(mut self, stop: CancellationToken) {
         if !self.await_sources().await {
             return;
@@ -114,7 +114,8 @@ impl DesiredCollector {
                 wanted
             });
             let merged = self.merge(&layers.collect::<Vec<_>>());
-            // Under the lock of the flag, so that a last round cannot overtake a successor.
+            // Check under the flag's lock, so that a cancelled collector cannot overwrite its
+            // successor's result.
             self.lead.is_collected.send_modify(|is_gathered| {
                 if !stop.is_cancelled() {
                     self.lead.collected.replace(merged);
@@ -154,7 +155,8 @@ impl DesiredCollector {
         true
     }
 
-    /// The wishes of all layers, without those that a label or an earlier layer hides.
+    /// Merges the desired records of all layers, dropping those that a label or an earlier layer
+    /// shadows.
     fn merge(&self, layers: &[DesiredBySource]) -> DesiredBySource {
         let mut all = Vec::new();
         for (index, layer) in layers.iter().enumerate() {
@@ -196,7 +198,8 @@ impl DesiredCollector {
     }
 }
 
-/// Makes wishes of the rows that have changed. Publishers choose TTLs and reverse records.
+/// Converts the changed rows to desired records. TTLs and reverse records are left to the
+/// publishers.
 fn update(wanted: &mut DesiredBySource, feed: &FeedSubscription, traefik_is_wan: bool) {
     let record = |row: &RecordRow| DesiredRecord {
         name: row.owner.clone(),
@@ -224,7 +227,7 @@ fn update(wanted: &mut DesiredBySource, feed: &FeedSubscription, traefik_is_wan:
     wanted.retain(|_, records| !records.is_empty());
 }
 
-/// Waits until one of some sources wants something else. Cancel safe.
+/// Waits until the desired records of any source change. Cancel safe.
 async fn any_change(sources: &mut [watch::Receiver<DesiredBySource>]) {
     let mut changes: Vec<_> = sources
         .iter_mut()

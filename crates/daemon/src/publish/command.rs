@@ -1,4 +1,4 @@
-//! `portolan publish`: what other servers are told, confirming deletions, and takeovers.
+//! `portolan publish`: lists published names, confirms deletions and requests takeovers.
 
 use std::process::ExitCode;
 
@@ -13,7 +13,7 @@ use crate::cli::{PublishAction, PublishArgs, ServerArgs, ServerOptions};
 use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
 use crate::url::escaped;
 
-/// `portolan publish`.
+/// Runs `portolan publish` against a running server.
 pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
     finish(match &args.action {
         None if args.take_over.is_empty() => list(options, &args.asker),
@@ -41,7 +41,7 @@ pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
     })
 }
 
-/// Has the running server take records over, and returns the exit code.
+/// Requests the takeovers from the running server, and returns the exit code.
 fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> {
     let only = args.publisher.as_deref().map(escaped);
     let only = only
@@ -66,7 +66,7 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
     Ok(code)
 }
 
-/// Sends a request that changes something, which only the configuration's own server may get.
+/// Sends a POST request. Without `at`, only the server of this configuration may receive it.
 fn post(options: &ServerOptions, at: Option<&str>, path: &str) -> anyhow::Result<String> {
     match AdminTarget::named(at) {
         Some(server) => server.request(RouteMethod::Post, path),
@@ -74,7 +74,7 @@ fn post(options: &ServerOptions, at: Option<&str>, path: &str) -> anyhow::Result
     }
 }
 
-/// Shows the names of all publishers, and gives the exit code.
+/// Prints the names of all publishers, and returns the exit code.
 fn list(options: &ServerOptions, server: &ServerArgs) -> anyhow::Result<u8> {
     let body =
         AdminTarget::find(options, server.at.as_deref())?.get("/api/v1/publish?limit=1000")?;
@@ -90,7 +90,7 @@ fn list(options: &ServerOptions, server: &ServerArgs) -> anyhow::Result<u8> {
     })
 }
 
-/// The lines that tell of zones.
+/// Formats zone reports as lines of text.
 fn format_zones(zones: &[ZoneReport]) -> Vec<String> {
     if zones.is_empty() {
         let text = "nothing is published yet: no 'publish' is in effect, or the publisher waits for a \

@@ -1,4 +1,4 @@
-//! What people are told of publishers.
+//! Reports the state of publishers for the API, `status` and `explain`.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -11,44 +11,38 @@ use serde::{Deserialize, Serialize};
 
 use super::{Publishers, RunningPublisher};
 
-/// What a publisher says of a zone.
+/// The state of one zone of a publisher, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct ZoneReport {
-    /// The publisher.
     pub(crate) publisher: String,
-    /// The zone.
     pub(crate) zone: String,
-    /// When all was last as it should be.
+    /// The time of the last successful synchronization.
     pub(super) success: Option<String>,
-    /// The member that publishes, if it is not this one.
+    /// The cluster member that publishes the zone, if it is not this one.
     pub(super) elsewhere: Option<String>,
-    /// What is wrong.
+    /// The current error, if any.
     pub(super) failure: Option<String>,
-    /// What to do about it.
+    /// Advice on fixing the error.
     pub(super) hint: Option<String>,
-    /// The names.
     pub(super) names: Vec<NameReport>,
 }
 
-/// What becomes of a name.
+/// The publishing state of one name, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct NameReport {
-    /// The name.
     pub(super) name: String,
-    /// In a word.
+    /// The state as one word, such as `published` or `held`.
     pub(super) state: String,
-    /// Since when.
+    /// The time at which the name entered this state.
     pub(super) since: String,
-    /// Why it is not published.
+    /// The reason why the name is not published.
     pub(super) why: Option<String>,
-    /// Who wants it.
+    /// The sources that request the name.
     pub(super) sources: Vec<String>,
 }
 
-// === impl Publishers ===
-
 impl Publishers {
-    /// What each publisher says of each zone, name by name.
+    /// Returns a report for each zone of each publisher, including all names.
     pub(crate) fn zones(&self) -> Vec<ZoneReport> {
         self.0
             .reports
@@ -58,7 +52,7 @@ impl Publishers {
             .collect()
     }
 
-    /// How each publisher does in each zone.
+    /// Returns a summary for each zone of each publisher.
     pub(crate) fn summaries(&self) -> Vec<PublisherZoneStatus> {
         let reports = self.0.reports.all();
         let running = self.lock();
@@ -81,8 +75,8 @@ impl Publishers {
         summaries.collect()
     }
 
-    /// What becomes of a name, of each publisher that has its zone or is asked for it.
-    /// `unwanted` is told of a publisher that nobody asks for it.
+    /// Returns the state of a name in each publisher that has its zone or should publish it.
+    /// `unwanted` is reported for a publisher from which no source requests the name.
     pub(crate) fn explain(&self, name: &Name, unwanted: &PublishState) -> Vec<PublicationItem> {
         let text = name.to_string();
         let publication = |running: &RunningPublisher| {
@@ -109,7 +103,8 @@ impl Publishers {
         claimable.remedy.as_deref().map(str::to_owned)
     }
 
-    /// What one publisher makes of a name.
+    /// Returns the state of a name in one publisher, or `None` if the publisher has nothing to do
+    /// with it.
     pub(super) fn publish_state(
         &self,
         running: &RunningPublisher,
@@ -123,7 +118,7 @@ impl Publishers {
             .values()
             .flat_map(|records| records.iter())
             .any(|record| record.name == *name && record.is_for(publisher));
-        // The provider may have named the zones. Until it has, the root stands for them.
+        // The zones may come from the provider. Until it has listed them, the root represents them.
         let own = self
             .0
             .reports
@@ -136,7 +131,7 @@ impl Publishers {
         }
         let within = zones.iter().filter(|(zone, _)| name.is_within(zone));
         let closest = within.max_by_key(|(zone, _)| zone.label_count());
-        // Names that are in no zone are reported with one of them.
+        // Names outside all zones are listed in the report of one of them.
         let listing = zones.values().find(|it| it.names.get(name).is_some());
         let Some(report) = listing
             .or_else(|| closest.map(|(_, it)| it))
@@ -162,13 +157,13 @@ impl Publishers {
     }
 }
 
-/// What is wrong with a zone.
+/// Returns the current error of a zone, if any.
 fn failure(report: &ZoneStatus) -> Option<PublishFailure> {
     let (error, hint) = report.failure.clone()?;
     Some(PublishFailure { error, hint })
 }
 
-/// What a publisher says of a zone.
+/// Converts a publisher's internal report on a zone to its API form.
 fn zone((publisher, zone): &ReportKey, report: &ZoneStatus) -> ZoneReport {
     let failure = report.failure.as_ref();
     let hint = failure.map(|(_, hint)| (*hint).to_owned());
@@ -186,7 +181,7 @@ fn zone((publisher, zone): &ReportKey, report: &ZoneStatus) -> ZoneReport {
     }
 }
 
-/// What becomes of a name.
+/// Converts a name's entry to its API form.
 fn name(name: String, entry: &NameStatus) -> NameReport {
     NameReport {
         name,
@@ -197,7 +192,7 @@ fn name(name: String, entry: &NameStatus) -> NameReport {
     }
 }
 
-/// A time as programs write it.
+/// Formats a time as RFC 3339, in whole seconds.
 fn format_timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }

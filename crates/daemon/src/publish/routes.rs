@@ -1,4 +1,4 @@
-//! The admin endpoints of external-dns-docker.
+//! The admin endpoints that are compatible with external-dns-docker.
 
 use std::future::ready;
 
@@ -9,7 +9,7 @@ use portolan_telemetry::readiness::{Readiness, ReadinessStatus};
 
 use super::Publishers;
 
-/// The admin endpoints.
+/// Returns the `/healthz` and `/readyz` routes.
 pub(crate) fn routes(publishers: &Publishers, readiness: &Readiness) -> Vec<AdminRoute> {
     let get = |serves, path, access, handler| AdminRoute {
         serves,

@@ -11,14 +11,12 @@ use tokio::time::{Instant, timeout_at};
 use super::{Publishers, RunningPublisher};
 use crate::cli::PublishArgs;
 
-/// How long a request waits for the publishers. The command waits longer for its response.
+/// The time that a request waits for the publishers. The command waits longer for its response.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-// === impl Publishers ===
-
 impl Publishers {
-    /// Takes over the records of a name at every publisher that is asked to publish it, or at
-    /// `only` one, and returns what each of them makes of the name afterwards.
+    /// Takes over the records of a name in every publisher that should publish it, or just in
+    /// `only`, and returns the resulting state of the name in each.
     pub(crate) async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<PublicationItem> {
         let is_meant = |running: &&RunningPublisher| {
             only.is_none_or(|only| only == running.directive.name)

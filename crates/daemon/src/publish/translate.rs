@@ -1,4 +1,4 @@
-//! From what a `publish` directive says to what the crate wants to be told.
+//! Translates a `publish` directive into the types of the `publish` crate.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use portolan_transport::HostPort;
 use regex::Regex;
 use tokio_util::task::TaskTracker;
 
-/// What a publisher does.
+/// Builds the configuration of a publisher.
 pub(super) fn publisher_config(from: &config::Publish) -> publish::PublisherConfig {
     let (backoff, max_backoff) = from.backoff;
     publish::PublisherConfig {
@@ -42,7 +42,7 @@ pub(super) fn publisher_config(from: &config::Publish) -> publish::PublisherConf
     }
 }
 
-/// What a publisher may do in its zones.
+/// Builds the settings that limit what a publisher may change in its zones.
 fn settings(from: &config::Publish) -> PlanSettings {
     let domains = |domains: &[config::PublishDomain]| {
         let domains = domains.iter().map(|domain| DomainFilter {
@@ -51,7 +51,7 @@ fn settings(from: &config::Publish) -> PlanSettings {
         });
         domains.collect()
     };
-    // It compiled when the configuration was read.
+    // The pattern was already validated when the configuration was loaded.
     let pattern = |text: &Option<String>| text.as_ref().and_then(|text| Regex::new(text).ok());
     let networks = |networks: &[PublishNetwork]| {
         let networks = networks.iter().map(|network| match network {
@@ -114,7 +114,7 @@ fn settings(from: &config::Publish) -> PlanSettings {
             config::PublishDeleteLimit::Count(count) => DeletionLimit::Count(count),
         },
         adopt: from.adopt.iter().map(adopted).collect(),
-        // It was a key when the configuration was read.
+        // The key was already validated when the configuration was loaded.
         ownership_key: from
             .adopt_key
             .as_ref()
@@ -122,7 +122,7 @@ fn settings(from: &config::Publish) -> PlanSettings {
     }
 }
 
-/// Whose records are taken over.
+/// Translates an `adopt` property, which names another program whose records are taken over.
 fn adopted(from: &PublishAdopt) -> AdoptionRule {
     let (program, owner) = match from {
         PublishAdopt::ExternalDnsDocker(owner) => (ForeignPublisher::ExternalDnsDocker, owner),
@@ -140,7 +140,7 @@ fn adopted(from: &PublishAdopt) -> AdoptionRule {
     AdoptionRule { program, owner }
 }
 
-/// What a publisher speaks to its servers with.
+/// Builds the RFC 2136 provider of a publisher.
 pub(super) fn rfc2136(from: &config::Publish) -> Rfc2136Provider {
     let servers = from.servers.iter().map(|server| rfc2136::UpdateServer {
         host: server.host.clone(),
@@ -159,7 +159,7 @@ pub(super) fn rfc2136(from: &config::Publish) -> Rfc2136Provider {
     })
 }
 
-/// What a publisher speaks to its provider with, if that is HTTP.
+/// Builds the HTTP provider of a publisher, or returns `None` for RFC 2136.
 pub(super) fn web(from: &config::Publish, tasks: &TaskTracker) -> Option<HttpProvider> {
     let api = match from.provider {
         PublishProvider::Rfc2136 => return None,
@@ -189,7 +189,8 @@ pub(super) fn web(from: &config::Publish, tasks: &TaskTracker) -> Option<HttpPro
     Some(HttpProvider::new(api, client, settings(from)))
 }
 
-/// The zones of a publisher. A webhook has one list for all names.
+/// Returns the zones of a publisher. A webhook without configured zones has a single list for all
+/// names, under the root.
 fn zones(from: &config::Publish) -> Vec<Name> {
     match from.provider {
         PublishProvider::Webhook if from.zones.is_empty() => vec![Name::root()],
@@ -197,11 +198,12 @@ fn zones(from: &config::Publish) -> Vec<Name> {
     }
 }
 
-/// What members have in common that stand in for each other. Members of other releases
-/// compare it, so its form has to stay. A dry run stands in for nobody who writes.
+/// Returns the key under which equivalent publishers on different members elect a leader. Members
+/// of other releases compare it, so its format must not change. A dry run never replaces a
+/// publisher that writes.
 ///
-/// Labels choose publishers by name. The name also tells apart what nothing else can: accounts,
-/// whose tokens stand in no digest, and the servers behind webhooks on loopback.
+/// Labels select publishers by name. The name also distinguishes what nothing else can: accounts,
+/// whose tokens are left out of the key, and the servers behind webhooks on loopback.
 pub(super) fn job(from: &config::Publish) -> String {
     let servers = from
         .servers

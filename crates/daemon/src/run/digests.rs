@@ -1,19 +1,20 @@
-//! Which configurations were seen.
+//! The configuration digests that detect changes, and the reload metrics.
 
 use prometheus::{IntCounter, IntGaugeVec, Opts};
 
-/// Which configurations were seen.
+/// The digests of the configurations that have been tried, used to detect changes on disk.
 #[derive(Default)]
 pub(super) struct ConfigDigests {
-    /// In effect.
+    /// The digest of the active configuration.
     pub(super) current: String,
-    /// Failed to load; not tried again until it changes.
+    /// The digest or error of the configuration that last failed, which is not retried until it
+    /// changes.
     pub(super) failed: Option<String>,
-    /// The error that loading gives only because the process is no longer root.
+    /// The load error that occurs only because the process is no longer root.
     pub(super) unreadable: Option<String>,
 }
 
-/// What reloads count.
+/// The metrics of configuration reloads.
 pub(super) struct ReloadCounters {
     /// `coredns_reload_failed_total`
     failed: IntCounter,
@@ -21,10 +22,7 @@ pub(super) struct ReloadCounters {
     version: IntGaugeVec,
 }
 
-// === impl ReloadCounters ===
-
 impl ReloadCounters {
-    /// Registers the families.
     pub(super) fn register(registry: &prometheus::Registry) -> prometheus::Result<Self> {
         let counters = Self {
             failed: IntCounter::new("coredns_reload_failed_total", "Reloads that failed.")?,
@@ -41,12 +39,11 @@ impl ReloadCounters {
         Ok(counters)
     }
 
-    /// Counts a reload that failed.
     pub(super) fn failed(&self) {
         self.failed.inc();
     }
 
-    /// Notes which configuration is in effect.
+    /// Logs and exports the digest of the newly active configuration.
     pub(super) fn loaded(&self, digest: &str) {
         tracing::info!(plugin = "reload", "Running configuration SHA512 = {digest}");
         self.version.reset();

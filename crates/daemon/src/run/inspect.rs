@@ -1,4 +1,4 @@
-//! Periodic checks for what can go wrong, or right again, without an event.
+//! Periodic checks for problems that can appear or disappear without an event.
 
 use std::fs;
 use std::time::Duration;
@@ -16,8 +16,6 @@ const MAX_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The interval as a multiple of the time that an inspection takes.
 const IDLE_FACTOR: u32 = 200;
-
-// === impl Supervisor ===
 
 impl Supervisor {
     /// Runs all checks, and returns the time until they are due again.
@@ -105,7 +103,7 @@ impl Supervisor {
         self.problems.replace(STALE_MOUNT, problem);
     }
 
-    /// Compares the configuration on disk, with its imports, to the one in effect.
+    /// Compares the configuration on disk, with its imports, to the active one.
     async fn check_configuration_file(&mut self) {
         // A pipe, such as `-conf <(...)`, can be read only once.
         if !self.was_file {

@@ -13,8 +13,6 @@ pub(super) struct ListenerLog {
     console: BTreeSet<SocketAddr>,
 }
 
-// === impl ListenerLog ===
-
 impl ListenerLog {
     /// Logs each listener that has been opened since the last call.
     pub(super) fn update(&mut self, server: &Server, admin: &AdminServer) {

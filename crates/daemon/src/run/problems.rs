@@ -26,7 +26,7 @@ const RUNNING_AS_ROOT: ProblemKind = ProblemKind::info("running_as_root");
 /// The address of the version endpoint when the operator has not chosen one.
 const DEFAULT_VERSION_ADDRESS: &str = ":8081";
 
-/// How long a stalled log stays a problem after the last dropped line.
+/// The time that a stalled log remains a problem after the last dropped line.
 const LOG_STALL_LIFETIME: Duration = Duration::from_secs(30);
 
 const HOW_TO_RELOAD: &str = "send SIGHUP to the server (docker kill -s HUP CONTAINER, or \
@@ -97,7 +97,7 @@ pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
         ))
 }
 
-/// Says what has no effect, without quoting the file: other hosts can read problems.
+/// Describes an ignored directive without quoting the file, because other hosts can read problems.
 pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
     let (name, at) = (ignored.directive, &ignored.position);
     let title = match ignored.extent {
@@ -141,7 +141,8 @@ pub(super) fn admin_port_unavailable(address: &str, error: &anyhow::Error) -> Pr
         .with_remedy(format!("{remedy}."))
 }
 
-/// Describes a version endpoint that is left out. It is a fault only if the operator chose it.
+/// Describes a version endpoint that cannot be opened. It is a warning only if the operator chose
+/// the address.
 pub(super) fn no_version_endpoint(address: &str, cause: &str) -> Problem {
     let kind = match address {
         DEFAULT_VERSION_ADDRESS => VERSION_PORT_TAKEN,
@@ -194,7 +195,7 @@ pub(super) fn running_as_root(error: &anyhow::Error, user: &str) -> Problem {
         ))
 }
 
-/// Says where an error is without quoting the file, which may contain secrets.
+/// Describes the position of an error without quoting the file, which may contain secrets.
 fn describe(error: &LoadError) -> String {
     match error {
         LoadError::Read { reason, .. } => format!("It cannot be read: {reason}."),

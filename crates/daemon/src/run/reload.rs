@@ -1,4 +1,4 @@
-//! Taking up another configuration.
+//! Reloads the configuration, on a signal or on the `reload` timer.
 
 use std::time::Duration;
 
@@ -8,14 +8,12 @@ use super::{Supervisor, problems};
 use crate::load::LoadError;
 use crate::process::warn;
 
-/// How long new sources may delay a reload; the old ones serve meanwhile.
+/// The time that new sources may delay a reload. The old ones keep serving meanwhile.
 const RELOAD_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
-// === impl Supervisor ===
-
 impl Supervisor {
-    /// Ends when the configuration is to be looked at again; never without a
-    /// `reload` directive.
+    /// Returns a future that completes when the configuration is due to be checked for changes, or
+    /// never without a `reload` directive.
     pub(super) fn reload_timer(&self) -> impl Future<Output = ()> + use<> {
         let interval = self.reload.as_ref().map(|reload| {
             let jitter = reload.jitter.mul_f64(rand::random::<f64>());
@@ -36,7 +34,7 @@ impl Supervisor {
         }
     }
 
-    /// Loads the configuration again if it says something else.
+    /// Reloads the configuration if its digest has changed.
     pub(super) async fn reload_if_changed(&mut self) {
         const FAILED: &str = "plugin/reload: Corefile changed but reload failed";
         let load = self.load();
@@ -59,7 +57,7 @@ impl Supervisor {
         }
     }
 
-    /// Loads the configuration again because somebody said so.
+    /// Reloads the configuration unconditionally, in response to a signal.
     pub(super) async fn reload_now(&mut self, signal: &str) {
         let failed = format!("{signal}: the old configuration stays");
         match self.load().await {
@@ -68,12 +66,13 @@ impl Supervisor {
         }
     }
 
-    /// Reads the configuration without holding up the control plane.
+    /// Reads the configuration on a blocking thread.
     pub(super) fn load(&self) -> impl Future<Output = Result<LoadedConfig, LoadError>> + use<> {
         let (origin, port) = (self.origin.clone(), self.port);
         let path = origin.to_string();
         let load = move || {
-            // Only the start reads a pipe. Now it would be empty, or block until it has a writer.
+            // A pipe can be read only at startup. Now it would be empty, or block until it has a
+            // writer.
             if let Some(Err(reason)) = origin.path().map(portolan_text::file::open) {
                 let path = origin.to_string();
                 return Err(LoadError::Read { path, reason });
@@ -91,7 +90,7 @@ impl Supervisor {
         }
     }
 
-    /// Replaces the configuration in effect, or reports what has `failed`.
+    /// Applies a loaded configuration. On error, logs `failure_message` and keeps the old one.
     async fn reload(&mut self, loaded: LoadedConfig, failure_message: &str) {
         warn(&loaded);
         match self.apply(&loaded, RELOAD_LOAD_TIMEOUT).await {
@@ -103,8 +102,8 @@ impl Supervisor {
         }
     }
 
-    /// Reports that the old configuration stays, and remembers the new one by
-    /// its digest or its mistakes: the timer does not try it again.
+    /// Reports a failed reload, and remembers the configuration's `fingerprint` (its digest or its
+    /// error text) so that the timer does not retry it.
     fn report_failure(&mut self, message: &str, fingerprint: String, error: &anyhow::Error) {
         self.counters.failed();
         self.digests.failed = Some(fingerprint);
@@ -115,15 +114,15 @@ impl Supervisor {
         self.problems.raise_with(problem, |_| ());
     }
 
-    /// Notes that the configuration on disk is the one in effect.
+    /// Records that the configuration on disk is the active one, clearing all reload problems.
     pub(super) fn note_up_to_date(&mut self) {
         self.digests.failed = None;
         self.clear_changes();
         self.problems.replace(problems::RELOAD_FAILED, None);
     }
 
-    /// Notes that the file equals the configuration in effect. A reload of that same text may
-    /// still have failed, for example on a certificate that it names.
+    /// Records that the file equals the active configuration. A reload of that same text may still
+    /// have failed, for example on a certificate that it names.
     pub(super) fn note_unchanged(&mut self) {
         match self.digests.failed.as_ref() == Some(&self.digests.current) {
             true => self.clear_changes(),

@@ -1,4 +1,4 @@
-//! What sources are started with.
+//! The services and context with which sources are started.
 
 use portolan_check::HealthProber;
 use portolan_feed::SourceFeed;
@@ -13,43 +13,39 @@ use crate::clusters::RunningMember;
 use crate::network::NetworkMonitor;
 use crate::readiness::ReadinessGate;
 
-/// What all sources share.
+/// The services that all name sources share.
 pub(crate) struct SourceServices {
     /// The record table's writer.
     pub(crate) builder: BuilderHandle,
     /// The network of this host.
     pub(crate) network: NetworkMonitor,
-    /// Its public address.
+    /// This host's public address.
     pub(crate) wan: WanMonitor,
     /// Sends the probes of health checks.
     pub(crate) prober: HealthProber,
-    /// The pools.
     pub(crate) pools: PoolRegistry,
-    /// Makes `/ready` wait.
+    /// The gate that delays `/ready` until sources have loaded.
     pub(crate) readiness: ReadinessGate,
-    /// The tasks of sources.
+    /// Tracks the tasks of all sources.
     pub(crate) tasks: TaskTracker,
-    /// Ends them all.
+    /// Cancels all sources.
     pub(crate) stop: CancellationToken,
 }
 
-/// What one source is started with.
+/// The context in which one name source is started.
 pub(crate) struct SourceContext<'a> {
-    /// The number of its layer.
+    /// The source's layer in the record table.
     pub(crate) layer: LayerId,
-    /// The members of clusters that may share its names.
+    /// The cluster members that may share the source's names.
     pub(crate) clusters: &'a [RunningMember],
-    /// What all sources share.
     pub(crate) parts: &'a SourceServices,
-    /// Ends the source.
+    /// Cancels this source.
     pub(crate) stop: CancellationToken,
 }
-
-// === impl Context ===
 
 impl SourceContext<'_> {
-    /// Adds the layer; once this returns, changes to it count. What its sources say is noted
-    /// in `feed`, if somebody listens.
+    /// Adds the source's layer to the table, which accepts changes to it once this returns. If
+    /// `feed` is given, the layer's rows are also sent there.
     pub(crate) async fn add_layer(&self, wildcard_depth: WildcardDepth, feed: Option<SourceFeed>) {
         let options = LayerOptions { wildcard_depth };
         let builder = &self.parts.builder;

@@ -1,4 +1,4 @@
-//! What a directive tells of its source.
+//! The traits through which directives configure and start their name sources.
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -16,96 +16,95 @@ use super::inspector::SourceInspector;
 use super::publish_input::PublishInput;
 use crate::network::NetworkMonitor;
 
-/// A directive that has a source of names.
+/// A directive that provides at most one name source per server block.
 pub(crate) trait SingleSourceDirective {
-    /// What a server block says of the source; none without the directive.
+    /// Returns the block's source configuration, or `None` if the block lacks the directive.
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>>;
 }
 
-/// A directive that has any number of sources.
+/// A directive that provides any number of name sources per server block.
 pub(crate) trait SourceDirective {
-    /// What a server block says of each, in the order in which they are asked.
+    /// Returns the block's source configurations, in lookup order.
     fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>>;
 }
 
-/// What a server block says of one source.
+/// The configuration of one name source in a server block.
 pub(crate) trait SourceConfig {
-    /// The directive.
+    /// Returns the name of the directive.
     fn plugin(&self) -> &'static str;
 
-    /// Where it stands.
+    /// Returns the position of the directive in the configuration.
     fn position(&self) -> &SourcePosition;
 
-    /// What the source is made from: the same again is the same source, and is kept by a
-    /// reload.
+    /// Returns the source's identity. A reload keeps a running source whose identity is unchanged.
     fn identity(&self) -> SourceIdentity;
 
-    /// Whether queries ask the source at all.
+    /// Returns whether queries search this source.
     fn answers(&self) -> bool {
         true
     }
 
-    /// How queries ask the layer of the source.
+    /// Returns the lookup settings of the source's layer.
     fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer;
 
-    /// How queries ask the layer of the names that the source derives, after all others.
+    /// Returns the lookup settings of the layer of derived names, which is searched after all
+    /// others, or `None` if there is none.
     fn derived_layer(&self, _layer: LayerId, _network: &NetworkMonitor) -> Option<LocalLayer> {
         None
     }
 
-    /// Starts the source, which adds its layer. One that fails leaves nothing behind.
+    /// Starts the source, which adds its layer. A failed start leaves nothing behind.
     fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a>;
 
-    /// Finds out whether the source can start in this environment.
+    /// Checks that the source can start in this environment.
     fn check(&self) -> anyhow::Result<()> {
         Ok(())
     }
 
-    /// The sockets of this machine that the source needs, whoever the process runs as.
+    /// Returns the local sockets that the source must be able to open after privileges are dropped.
     fn sockets(&self) -> Vec<PathBuf> {
         Vec::new()
     }
 
-    /// What counts the queries of the block that reach its layers. A block has room for one.
+    /// Returns a hook that counts the block's lookups in its layers. A block uses only the first
+    /// one.
     fn lookups(&self) -> Option<Arc<dyn LookupLog>> {
         None
     }
 }
 
-/// A source that is starting.
+/// The future that starts a name source.
 pub(crate) type StartFuture<'a> = Pin<Box<dyn Future<Output = anyhow::Result<SourceHandles>> + 'a>>;
 
-/// What a source that has started is followed by.
+/// The handles of a started name source, used to track its progress and read its data.
 #[derive(Default)]
 pub(crate) struct SourceHandles {
-    /// What it loads from, each by itself.
+    /// The loading progress of each of the source's inputs.
     pub(crate) loads: Vec<LoadProgress>,
-    /// What queries for unknown names wait for beside that, and the start does not.
+    /// Further conditions that queries for unknown names wait for, but startup does not.
     pub(crate) awaited: Vec<watch::Receiver<bool>>,
-    /// Called once queries are routed to the source, and kept for as long as the source is.
+    /// Called when queries are first routed to the source, and kept alive as long as the source.
     pub(crate) on_served: Option<Box<dyn Fn()>>,
-    /// Who tells people more of its names.
+    /// The console's access to details about the source's names.
     pub(crate) inspector: SourceInspector,
-    /// What it wants other servers to be told, if they are told names.
+    /// The source's desired records, if the block publishes names.
     pub(crate) desired: Option<DesiredState>,
-    /// What it answers, if they are told all names.
+    /// The source's input for publishers, if the block publishes all names.
     pub(crate) publish_input: Option<PublishInput>,
-    /// Where publishers take turns with those of other members, in a cluster.
+    /// The leader election among publishers, if the source belongs to a cluster.
     pub(crate) election: Option<PublisherElection>,
 }
 
-/// Something that a source loads from: an engine, the files of a directive.
+/// The loading progress of one input of a source, such as an engine or a directive's files.
 #[derive(Clone, Debug)]
 pub(crate) struct LoadProgress {
-    /// Whether the first load is served, or has failed and was reported.
+    /// Whether the first load is served, or has failed and been reported.
     pub(crate) is_finished: watch::Receiver<bool>,
-    /// Whether all that is there is served.
+    /// Whether all of the input's names are served.
     pub(crate) is_complete: watch::Receiver<bool>,
-    /// Whether it is in reach, if `/ready` depends on it.
+    /// Whether the input is reachable, or `None` if `/ready` does not depend on it.
     pub(crate) reachable: Option<watch::Receiver<bool>>,
 }
-
-// === impl Sources ===
 
 impl<D: SingleSourceDirective> SourceDirective for D {
     fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>> {
@@ -113,10 +112,9 @@ impl<D: SingleSourceDirective> SourceDirective for D {
     }
 }
 
-// === impl Started ===
-
 impl SourceHandles {
-    /// A source that loads from files alone, followed by whether they are served.
+    /// Creates the handles of a source that only reads files. `is_finished` signals that they are
+    /// served.
     pub(crate) fn from_files(
         is_finished: watch::Receiver<bool>,
         inspector: SourceInspector,

@@ -1,4 +1,4 @@
-//! The `docker-cluster` directive: names of containers, here and at other members.
+//! The `docker-cluster` directive: names of containers on this host and on other cluster members.
 
 mod container_address;
 mod endpoints;
@@ -32,54 +32,47 @@ use super::publish_input::{PublishInput, collecting_publishers};
 use crate::network::NetworkMonitor;
 use crate::{clusters, translate};
 
-/// The directive.
+/// The factory for `docker-cluster` sources.
 pub(super) struct DockerClusterDirective {
-    /// What its sources count.
     families: docker::DockerMetrics,
 }
 
-/// What a server block says of it.
+/// The configuration of a block's `docker-cluster` source.
 struct DockerSourceConfig {
-    /// The directive.
     directive: Located<config::DockerCluster>,
-    /// Names that this host has as a server of the block's zones.
+    /// The names that this host has as a name server of the block's zones.
     servers: Vec<Name>,
-    /// Whether other servers are told names.
+    /// Whether the block publishes names to external servers.
     publishes: bool,
-    /// The publishers that are told all its names.
+    /// The publishers that publish all of the block's names.
     all_names: Vec<String>,
-    /// What the source counts.
     families: docker::DockerMetrics,
 }
 
-/// What a source of container names is made from.
+/// The settings that identify a `docker-cluster` source across reloads.
 #[derive(Debug, PartialEq)]
 struct DockerSourceKey {
-    /// The directive, without what it says of the cluster.
+    /// The directive without its cluster settings.
     directive: config::DockerCluster,
-    /// Names that this host has as a server of zones.
+    /// The names that this host has as a name server of zones.
     servers: Vec<Name>,
-    /// Whether other servers are told names.
+    /// Whether the block publishes names to external servers.
     publishes: bool,
-    /// The publishers that are told all its names.
+    /// The publishers that publish all of the block's names.
     all_names: Vec<String>,
-    /// The member that its names are shared by.
+    /// The identity of the cluster member that shares the source's names.
     member: Option<cluster::ClusterConfig>,
 }
 
-/// Name of the directive.
 const PLUGIN: &str = "docker-cluster";
 
-/// What names of containers need addresses for.
+/// Describes this directive in reports about missing host addresses.
 const REQUESTER: AddressRequester = AddressRequester {
     plugin: PLUGIN,
     lost: "container names without portolan.target have no address",
 };
 
-// === impl DockerCluster ===
-
 impl DockerClusterDirective {
-    /// Registers what its sources count.
     pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
         let families = docker::DockerMetrics::register(metrics)?;
         Ok(Self { families })
@@ -97,8 +90,6 @@ impl SingleSourceDirective for DockerClusterDirective {
         }))
     }
 }
-
-// === impl ContainersConfig ===
 
 impl SourceConfig for DockerSourceConfig {
     fn plugin(&self) -> &'static str {
@@ -159,12 +150,13 @@ impl SourceConfig for DockerSourceConfig {
 }
 
 impl DockerSourceConfig {
-    /// Whether there may be names that patterns made, here or at other members.
+    /// Returns whether names derived from patterns can exist, on this host or on other members.
     fn has_derived(&self) -> bool {
         !self.directive.names.is_empty() || self.directive.cluster.enabled
     }
 
-    /// Follows the engines. Their names are shared by the member, if there is one.
+    /// Starts watching the engines, and shares their names through the cluster member if there is
+    /// one.
     async fn start_engines(&self, context: &SourceContext<'_>) -> anyhow::Result<SourceHandles> {
         let directive = &self.directive.value;
         let endpoints = endpoints::endpoints(directive)?;
@@ -219,7 +211,7 @@ impl DockerSourceConfig {
     }
 }
 
-/// Adds a layer, whose sources are heard if its names are shared.
+/// Adds a layer to the table, connecting its feed if the names are shared with a cluster.
 async fn add_layer(
     layer: LayerId,
     is_shared: bool,
@@ -235,7 +227,7 @@ async fn add_layer(
     cluster::LayerFeed { layer, feed }
 }
 
-/// Shares the names with other members, once that is called.
+/// Returns the callback that starts sharing the source's names with other members.
 fn share_on_served(
     attachment: cluster::LayerAttachment,
     loads: &[LoadProgress],

@@ -1,4 +1,4 @@
-//! Which addresses names point to.
+//! Tracks the host addresses that local names point to.
 
 pub(super) mod problems;
 
@@ -12,26 +12,25 @@ use tokio::sync::watch;
 use self::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
 use super::context::SourceContext;
 
-/// Who asks for the addresses.
+/// A directive that needs the host's addresses, as described in logs and problems.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AddressRequester {
-    /// Its directive.
+    /// The name of the directive.
     pub(super) plugin: &'static str,
-    /// What it lacks without an address.
+    /// A clause that describes the consequence of having no address.
     pub(super) lost: &'static str,
 }
 
-/// Reports the faults of detected addresses. They are problems only while names use the addresses.
+/// Reports errors in the detected addresses. They are raised as problems only while names use the
+/// addresses.
 pub(super) struct AddressReporter {
     reporter: ProblemReporter,
     errors: Vec<Problem>,
     users: watch::Receiver<usize>,
 }
 
-// === impl AddressReport ===
-
 impl AddressReporter {
-    /// Creates a report for addresses that are in use while `users` is not zero.
+    /// Creates a reporter for addresses that are in use while `users` is not zero.
     pub(super) fn new(users: watch::Receiver<usize>) -> Self {
         Self {
             reporter: ProblemReporter::new(),
@@ -40,7 +39,7 @@ impl AddressReporter {
         }
     }
 
-    /// Records a fault. `log` gets the values of the fields `problem` and `hint`.
+    /// Records an error. `log` receives the values of the log fields `problem` and `hint`.
     pub(super) fn raise(&mut self, problem: Problem, log: impl FnOnce(Option<&str>, Option<&str>)) {
         self.errors
             .retain(|it| it.kind != problem.kind || it.subject != problem.subject);
@@ -52,14 +51,15 @@ impl AddressReporter {
             .raise_with(problem, |it| log(Some(it.kind.code), Some(&it.remedy)));
     }
 
-    /// Clears the faults of a kind whose subject `keep` rejects.
+    /// Clears the errors of a kind whose subject `keep` rejects.
     pub(super) fn retain(&mut self, kind: ProblemKind, keep: impl Fn(&str) -> bool) {
         self.errors
             .retain(|it| it.kind != kind || keep(&it.subject));
         self.reporter.retain(kind, keep);
     }
 
-    /// Awaits a future, and meanwhile raises or clears the faults as their users come and go.
+    /// Awaits a future, and meanwhile raises or clears the problems as the addresses go into or out
+    /// of use.
     pub(super) async fn during<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = std::pin::pin!(future);
         loop {
@@ -79,11 +79,9 @@ impl AddressReporter {
     }
 }
 
-// === impl Asker ===
-
 impl AddressRequester {
-    /// The addresses that the names of a directive point to, as they change: those
-    /// configured, and those found out if it asks for that.
+    /// Returns a receiver for the addresses that a directive's names point to: the configured ones,
+    /// plus the detected and public ones if enabled.
     pub(super) fn follow(
         self,
         host: &config::HostAddresses,
@@ -93,7 +91,7 @@ impl AddressRequester {
         self.follow_with(host, AddressReporter::new(always_used), context)
     }
 
-    /// Follows the addresses as [`follow`](Self::follow) does, with faults going to `report`.
+    /// Tracks the addresses like [`follow`](Self::follow), sending errors to `report`.
     pub(super) fn follow_with(
         self,
         host: &config::HostAddresses,
@@ -157,7 +155,7 @@ impl AddressRequester {
         context.parts.tasks.spawn(follow);
     }
 
-    /// The same without the public address.
+    /// Tracks the configured and detected addresses, without the public one.
     fn follow_own(
         self,
         host: &config::HostAddresses,
@@ -183,7 +181,8 @@ impl AddressRequester {
         addresses
     }
 
-    /// Logs the addresses, and reports if there are none or a detected one is of no use.
+    /// Logs the addresses, and reports if there are none or a detected one belongs to a container
+    /// bridge.
     fn report(self, addresses: &[IpAddr], configured: &[IpAddr], report: &mut AddressReporter) {
         let Self { plugin, lost } = self;
         if addresses.is_empty() {
@@ -221,7 +220,7 @@ impl AddressRequester {
     }
 }
 
-/// Addresses of two kinds, each once and in order.
+/// Returns the sorted union of two address lists.
 fn union(configured: &[IpAddr], found: &[IpAddr]) -> Vec<IpAddr> {
     let all: BTreeSet<IpAddr> = configured.iter().chain(found).copied().collect();
     all.into_iter().collect()

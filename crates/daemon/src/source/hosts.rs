@@ -1,4 +1,4 @@
-//! The `hosts` directive: names of hosts files, and of lines in the configuration.
+//! The `hosts` directive: names from hosts files and from entries in the configuration.
 
 use std::sync::Arc;
 
@@ -17,26 +17,20 @@ use super::publish_input::{PublishInput, collecting_publishers};
 use crate::network::NetworkMonitor;
 use crate::translate;
 
-/// The directive.
+/// The factory for `hosts` sources.
 pub(super) struct HostsDirective {
-    /// What its sources count.
     families: files::HostsMetrics,
 }
 
-/// What a server block says of it.
+/// The configuration of a block's `hosts` source.
 struct HostsSourceConfig {
-    /// The directive.
     directive: Located<config::Hosts>,
-    /// The publishers that are told all its names.
+    /// The publishers that publish all of the block's names.
     all_names: Vec<String>,
-    /// What the source counts.
     families: files::HostsMetrics,
 }
-
-// === impl Hosts ===
 
 impl HostsDirective {
-    /// Registers what its sources count.
     pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
         let families = files::HostsMetrics::register(metrics)?;
         Ok(Self { families })
@@ -52,8 +46,6 @@ impl SingleSourceDirective for HostsDirective {
         }))
     }
 }
-
-// === impl HostsConfig ===
 
 impl SourceConfig for HostsSourceConfig {
     fn plugin(&self) -> &'static str {
@@ -110,7 +102,7 @@ impl SourceConfig for HostsSourceConfig {
     }
 }
 
-/// What the source is told.
+/// Translates a `hosts` directive into the configuration of its task.
 fn build_config(from: &config::Hosts, layer: LayerId) -> files::HostsConfig {
     files::HostsConfig {
         paths: from

@@ -1,27 +1,26 @@
-//! What a source is made from.
+//! The identity by which a source is recognized across reloads.
 
 use std::any::Any;
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-/// What a source is made from, whatever the source is: the same again is the same source.
+/// The type-erased settings of a source. Sources with equal identities are interchangeable, so a
+/// reload keeps the running one.
 #[derive(Clone, Debug)]
 pub(crate) struct SourceIdentity {
     parts: Arc<dyn DynEq>,
     hash: u64,
 }
 
-/// What can be compared with something of any type.
+/// Equality comparison with a value of any type.
 trait DynEq: Any + Debug {
-    /// Whether `other` is of this type and equal.
+    /// Returns whether `other` has the same type and is equal.
     fn dyn_eq(&self, other: &dyn Any) -> bool;
 }
 
-// === impl Identity ===
-
 impl SourceIdentity {
-    /// What a source is made from.
+    /// Creates an identity from the settings that define a source.
     pub(crate) fn new(parts: impl PartialEq + Debug + 'static) -> Self {
         Self {
             parts: Arc::new(parts),
@@ -52,8 +51,6 @@ impl Hash for SourceIdentity {
         self.hash.hash(state);
     }
 }
-
-// === impl Same ===
 
 impl<T: PartialEq + Debug + 'static> DynEq for T {
     fn dyn_eq(&self, other: &dyn Any) -> bool {

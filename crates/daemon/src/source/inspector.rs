@@ -1,4 +1,4 @@
-//! Who tells people more about the names of a source than the record table knows.
+//! Gives the console access to details about a source's names that the record table does not store.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -13,11 +13,11 @@ use tokio_util::task::TaskTracker;
 
 use crate::change_log::now;
 
-/// Who tells people more about the names of a source. Nothing is kept for that: files are
-/// read and engines asked when somebody wants to know.
+/// A handle for looking up details about a source's names. Nothing is cached: files are read and
+/// engines are queried on demand.
 #[derive(Clone, Default)]
 pub(crate) enum SourceInspector {
-    /// Nobody.
+    /// The source provides no details.
     #[default]
     None,
     /// The engines of a `docker-cluster` directive.
@@ -28,27 +28,25 @@ pub(crate) enum SourceInspector {
     Kubernetes(Arc<KubernetesHandle>),
     /// The pools of a block.
     Pools(Arc<PoolGroup>),
-    /// The files of a `traefik-externals` directive, and the task that follows them.
+    /// The files of a `traefik-externals` directive, and the task that watches them.
     Traefik(Arc<files::traefik::TraefikConfig>, files::FileTaskHandle),
 }
 
-/// An engine.
+/// The console's handle to one watched container engine.
 #[derive(Clone)]
 pub(crate) struct EngineHandle {
-    /// Its URL.
+    /// The engine's URL.
     pub(crate) name: Arc<str>,
-    /// Tells about its containers.
+    /// Explains why a container does or does not provide a name.
     pub(crate) explainer: docker::DockerExplainer,
-    /// The checks of its containers that fail.
+    /// The failing health checks of the engine's containers.
     failing: watch::Receiver<Vec<docker::FailingCheck>>,
-    /// Since when it has been away, if it is.
+    /// The time since which the engine has been unreachable, or `None` while it is connected.
     pub(crate) unreachable_since: watch::Receiver<Option<SystemTime>>,
 }
 
-// === impl Tellers ===
-
 impl SourceInspector {
-    /// The checks of containers that fail.
+    /// Returns the failing health checks of containers.
     pub(crate) fn failing_checks(&self) -> Vec<docker::FailingCheck> {
         match self {
             Self::Engines(engines) => engines
@@ -59,7 +57,7 @@ impl SourceInspector {
         }
     }
 
-    /// The objects of Kubernetes, if that is what the source is.
+    /// Returns the Kubernetes handle, if this is a Kubernetes source.
     pub(crate) fn kubernetes(&self) -> Option<&Arc<KubernetesHandle>> {
         match self {
             Self::Kubernetes(handle) => Some(handle),
@@ -67,7 +65,7 @@ impl SourceInspector {
         }
     }
 
-    /// The pools, if that is what the source is.
+    /// Returns the pools, if this is a pool source.
     pub(crate) fn pools(&self) -> Option<&Arc<PoolGroup>> {
         match self {
             Self::Pools(group) => Some(group),
@@ -76,10 +74,8 @@ impl SourceInspector {
     }
 }
 
-// === impl Engine ===
-
 impl EngineHandle {
-    /// The engine of a source that has started.
+    /// Creates the handle, and spawns a task that tracks the engine's connection state.
     pub(super) fn new(
         name: Arc<str>,
         explainer: docker::DockerExplainer,
@@ -100,7 +96,7 @@ impl EngineHandle {
     }
 }
 
-/// Notes since when an engine has been away.
+/// Records the time at which an engine becomes unreachable, and clears it on reconnection.
 async fn track_connection(
     mut connected: watch::Receiver<bool>,
     unreachable_since: watch::Sender<Option<SystemTime>>,

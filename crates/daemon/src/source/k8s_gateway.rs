@@ -19,23 +19,19 @@ use super::publish_input::{PublishInput, collecting_publishers};
 use crate::network::NetworkMonitor;
 use crate::translate;
 
-/// The directive, with the clients that its sources share.
+/// The factory for `k8s_gateway` sources, with the API clients that they share.
 pub(super) struct K8sGatewayDirective(Arc<KubernetesClients>);
 
-/// What a server block says of one.
+/// The configuration of one `k8s_gateway` source.
 struct GatewaySourceConfig {
-    /// The directive.
     directive: Located<config::K8sGateway>,
-    /// The publishers that its names are gathered for.
+    /// The publishers for which the source's names are collected.
     publishers: Vec<String>,
-    /// The clients that sources share.
     clients: Arc<KubernetesClients>,
 }
 
-// === impl K8sGateway ===
-
 impl K8sGatewayDirective {
-    /// Registers nothing until a source starts.
+    /// Creates the factory. Its metrics are registered when the first source starts.
     pub(super) fn new(metrics: &Registry) -> Self {
         Self(Arc::new(KubernetesClients::new(metrics)))
     }
@@ -57,8 +53,6 @@ impl SourceDirective for K8sGatewayDirective {
         block.k8s_gateway.iter().map(source).collect()
     }
 }
-
-// === impl GatewayConfig ===
 
 impl SourceConfig for GatewaySourceConfig {
     fn plugin(&self) -> &'static str {
@@ -118,7 +112,7 @@ impl SourceConfig for GatewaySourceConfig {
                 reachable: None,
             };
             Ok(SourceHandles {
-                // No query waits for names that are not answered.
+                // Queries do not wait for a source that they never search.
                 loads: self.answers().then_some(load).into_iter().collect(),
                 publish_input: publish_input.map(|it| PublishInput {
                     is_complete: Some(handle.is_complete()),
@@ -136,7 +130,7 @@ impl SourceConfig for GatewaySourceConfig {
 }
 
 impl GatewaySourceConfig {
-    /// How the API server is reached.
+    /// Loads the address and credentials of the API server.
     fn access(&self) -> anyhow::Result<ClusterAccess> {
         Ok(ClusterAccess::open(
             self.directive.kubeconfig.as_deref(),
@@ -145,7 +139,7 @@ impl GatewaySourceConfig {
     }
 }
 
-/// What the source is told.
+/// Translates a `k8s_gateway` directive into the configuration of its source.
 fn build_config(directive: config::K8sGateway) -> KubernetesConfig {
     KubernetesConfig {
         zones: directive.zones,

@@ -1,19 +1,18 @@
-//! Numbers of layers.
+//! Allocates the layer IDs of the record table.
 
 use portolan_table::LayerId;
 
-/// Gives layers their numbers.
+/// A round-robin allocator of layer IDs.
 #[derive(Debug, Default)]
 pub(crate) struct LayerAllocator {
-    /// The number to try next.
+    /// The ID to try next.
     next: u16,
 }
 
-// === impl Layers ===
-
 impl LayerAllocator {
-    /// The next number that is free. Each source has two: see [`derived`]. They are given in turn, so that one that was given
-    /// back rests for long: a change of its last source may still be on the way.
+    /// Returns the next free ID. Each source uses two; see [`derived`]. IDs are allocated
+    /// round-robin so that a released one is not reused soon: a change from its last source may
+    /// still be in flight.
     pub(crate) fn allocate(&mut self, is_free: impl Fn(LayerId) -> bool) -> LayerId {
         loop {
             let layer = LayerId(self.next);
@@ -25,7 +24,7 @@ impl LayerAllocator {
     }
 }
 
-/// The layer of the names that a source derives, beside its own.
+/// Returns the layer for the derived names of the source in `layer`.
 pub(crate) fn derived(layer: LayerId) -> LayerId {
     LayerId(layer.0 | 1)
 }
@@ -41,7 +40,7 @@ mod tests {
         for number in (2..=u16::MAX).step_by(2) {
             assert_eq!(layers.allocate(|_| true), LayerId(number));
         }
-        // The first one is still at work when all have had their turn.
+        // The first ID is still in use when the allocator wraps around.
         assert_eq!(layers.allocate(|layer| layer != first), LayerId(2));
     }
 }

@@ -1,4 +1,4 @@
-//! The `pool` directives of a block, which are one source together.
+//! The `pool` directives of a block, which together form one source.
 
 use std::sync::Arc;
 
@@ -17,24 +17,21 @@ use super::inspector::SourceInspector;
 use super::publish_input::{PublishInput, collecting_publishers};
 use crate::network::NetworkMonitor;
 
-/// The directive.
+/// The factory for the source of a block's `pool` directives.
 pub(super) struct PoolDirective;
 
-/// What a server block says of it.
+/// The configuration of a block's pool source.
 struct PoolSourceConfig {
-    /// The pools.
     pools: Vec<Arc<PoolDefinition>>,
-    /// Where the first one stands.
+    /// The position of the first `pool` directive.
     position: SourcePosition,
     /// The zones of the block.
     zones: Vec<Name>,
-    /// The publishers that are told all its names.
+    /// The publishers that publish all of the block's names.
     all_names: Vec<String>,
     /// Whether no later stage could answer for other names.
     is_last: bool,
 }
-
-// === impl PoolDirective ===
 
 impl SingleSourceDirective for PoolDirective {
     fn source(&self, block: &ServerBlock) -> Option<Box<dyn SourceConfig>> {
@@ -51,8 +48,6 @@ impl SingleSourceDirective for PoolDirective {
         }))
     }
 }
-
-// === impl PoolsConfig ===
 
 impl SourceConfig for PoolSourceConfig {
     fn plugin(&self) -> &'static str {
@@ -102,7 +97,7 @@ impl SourceConfig for PoolSourceConfig {
             parts
                 .tasks
                 .spawn(context.stop.clone().run_until_cancelled_owned(work));
-            // The first rows wait for no probe, and the first query has to find them.
+            // The first rows do not wait for probes, and the first query must find them.
             drop(is_loaded.wait_for(|is| *is).await);
             Ok(SourceHandles {
                 publish_input,

@@ -1,27 +1,29 @@
-//! What sources have for the publishers of all names of their block.
+//! The data that sources provide to publishers with `names all` or `publish_only`.
 
 use portolan_config::ServerBlock;
 use portolan_feed::{DesiredState, SourceFeed};
 use tokio::sync::watch;
 
-/// What a source has for publishers of all names.
+/// One source's input to the collector that merges a block's names for its publishers.
 #[derive(Clone, Default)]
 pub(crate) struct PublishInput {
-    /// Its rows, if it has no wishes.
+    /// The feed of the source's rows, for sources that produce no desired records themselves.
     pub(crate) feed: SourceFeed,
-    /// Whether all its files have been read, or all its kinds listed, if it has such.
+    /// Whether all the source's files have been read or all its Kubernetes kinds listed. `None` for
+    /// other sources.
     pub(crate) is_complete: Option<watch::Receiver<bool>>,
-    /// Its own wishes.
+    /// The source's own desired records.
     pub(crate) own: DesiredState,
-    /// Those of the whole block, if this source leads it. They outlast a reload with the source.
+    /// The merged desired records of the whole block, if this is its primary source. They survive a
+    /// reload with the source.
     pub(crate) collected: DesiredState,
-    /// Whether those have been gathered for the configuration in effect.
+    /// Whether `collected` has been filled for the active configuration.
     pub(crate) is_collected: watch::Sender<bool>,
 }
 
-/// The publishers for which all names of a block are gathered: those with `names all`, and any
-/// beside `publish_only`. They are a part of what its sources are made from, so that no other
-/// block shares those.
+/// Returns the publishers for which a block's names are collected: those with `names all`, or all
+/// of them if the block has `publish_only`. They are part of the sources' identity, so that no
+/// other block shares those sources.
 pub(crate) fn collecting_publishers(block: &ServerBlock) -> Vec<String> {
     block
         .publish

@@ -1,4 +1,4 @@
-//! A source at work, whatever it is a source of.
+//! The lifecycle of a running name source of any kind.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,50 +19,43 @@ use super::publish_input::PublishInput;
 use crate::builder::BuilderHandle;
 use crate::clusters::RunningMember;
 
-/// A source that runs, and its layer.
+/// A running name source and its layer.
 pub(crate) struct RunningSource {
-    /// The directive that it is for.
+    /// The name of the source's directive.
     plugin: &'static str,
-    /// What it was made from.
     identity: SourceIdentity,
-    /// Its layer.
     pub(crate) layer: LayerId,
-    /// When it began.
+    /// The time at which the source was started.
     pub(crate) began: Instant,
-    /// What it is followed by.
     handles: SourceHandles,
-    /// Ends its tasks.
+    /// Cancels the source's tasks.
     stop: CancellationToken,
 }
 
-/// What people are told of a source.
+/// A description of a running source, for the console.
 #[derive(Clone)]
 pub(crate) struct SourceInfo {
-    /// Its directive.
+    /// The name of the source's directive.
     pub(crate) plugin: &'static str,
-    /// Its layer; [`derived`] gives the one of the names that it derives.
+    /// The source's layer. [`derived`] returns the layer of its derived names.
     pub(crate) layer: LayerId,
-    /// Who tells more.
+    /// Access to details about the source's names.
     pub(crate) inspector: SourceInspector,
 }
 
-/// How long after a hand-over a query may still be at work that was routed
-/// before it: a worker of a listener that ends looks up every 100 ms.
+/// The time after a reload during which a query that was routed before it may still run. A worker
+/// of a closing listener checks for shutdown every 100 ms.
 const LAYER_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
-// === impl Shown ===
-
 impl SourceInfo {
-    /// Whether a layer is one of its layers.
+    /// Returns whether `layer` is the source's own layer or its derived one.
     pub(crate) fn owns_layer(&self, layer: LayerId) -> bool {
         layer == self.layer || layer == derived(self.layer)
     }
 }
 
-// === impl Source ===
-
 impl RunningSource {
-    /// Starts a source on a layer of its own. Its names may be shared by one of `clusters`.
+    /// Starts a source in `layer`. One of `clusters` may share its names.
     pub(crate) async fn start(
         config: &dyn SourceConfig,
         layer: LayerId,
@@ -86,7 +79,7 @@ impl RunningSource {
         })
     }
 
-    /// What people are told of it.
+    /// Returns the source's description for the console.
     pub(crate) fn info(&self) -> SourceInfo {
         SourceInfo {
             plugin: self.plugin,
@@ -95,38 +88,39 @@ impl RunningSource {
         }
     }
 
-    /// The objects of Kubernetes, if that is what the source is.
+    /// Returns the Kubernetes handle, if this is a Kubernetes source.
     pub(crate) fn kubernetes(&self) -> Option<&Arc<KubernetesHandle>> {
         self.handles.inspector.kubernetes()
     }
 
-    /// Returns the settings that the source was made from.
+    /// Returns the identity by which the source is recognized across reloads.
     pub(crate) fn identity(&self) -> &SourceIdentity {
         &self.identity
     }
 
-    /// What it loads from.
+    /// Returns the loading progress of each of the source's inputs.
     pub(crate) fn loads(&self) -> &[LoadProgress] {
         &self.handles.loads
     }
 
-    /// What queries for unknown names wait for beside that.
+    /// Returns the conditions, besides `loads`, that queries for unknown names wait for.
     pub(crate) fn awaited(&self) -> &[watch::Receiver<bool>] {
         &self.handles.awaited
     }
 
-    /// What it wants other servers to be told, if they are told names.
+    /// Returns the desired records to publish: the collected ones if there are any, otherwise the
+    /// source's own. `None` if the block publishes nothing.
     pub(crate) fn desired(&self) -> Option<&DesiredState> {
         let collected = self.publish_input().map(|it| &it.collected);
         collected.or(self.handles.desired.as_ref())
     }
 
-    /// What it answers, if other servers are told all names.
+    /// Returns the source's input for publishers, if the block publishes all names.
     pub(crate) fn publish_input(&self) -> Option<&PublishInput> {
         self.handles.publish_input.as_ref()
     }
 
-    /// Where publishers take turns with those of other members, in a cluster.
+    /// Returns the leader election among publishers, if the source belongs to a cluster.
     pub(crate) fn election(&self) -> Option<&PublisherElection> {
         self.handles.election.as_ref()
     }
@@ -134,23 +128,23 @@ impl RunningSource {
     /// Waits until the first load is served or has failed.
     pub(crate) async fn loaded(&self) {
         for load in self.loads() {
-            // An error says that the task has ended: nothing to wait for.
+            // An error means that the task has ended, so there is nothing to wait for.
             drop(load.is_finished.clone().wait_for(|is| *is).await);
         }
     }
 
-    /// Tells the source that queries are routed to it from now on.
+    /// Notifies the source that queries are now routed to it.
     pub(crate) fn serve(&self) {
         if let Some(on_served) = &self.handles.on_served {
             on_served();
         }
     }
 
-    /// Makes readiness wait for the first load, where it depends on the source: from now on
-    /// that is served. One that a reload only tries out does not count.
+    /// Delays readiness until the first load, for the inputs that it depends on. Called only once
+    /// the source is served, so that a failed reload does not affect readiness.
     pub(crate) fn gate_readiness(&self, parts: &SourceServices) {
         if let Some(handle) = self.kubernetes() {
-            // It stays ready while the API server is away.
+            // The source stays ready while the API server is unreachable.
             let is_ready = handle.is_ready();
             parts
                 .readiness
@@ -166,15 +160,14 @@ impl RunningSource {
         }
     }
 
-    /// Ends a source that was never served, and withdraws what it asserted.
+    /// Stops a source that was never served, and removes its layers.
     pub(crate) async fn discard(self, parts: &SourceServices) {
         self.stop.cancel();
         remove(&parts.builder, self.layer).await;
     }
 
-    /// Ends a source that is served no more. What it asserted is withdrawn
-    /// once no query can be at work that was routed before the hand-over: it
-    /// would find that nobody knows the name.
+    /// Stops a source that is no longer served. Its layers are removed only after queries routed
+    /// before the reload have finished, because those would otherwise miss its names.
     pub(crate) fn retire(self, parts: &SourceServices) {
         self.stop.cancel();
         let (builder, stop, layer) = (parts.builder.clone(), parts.stop.clone(), self.layer);

@@ -1,4 +1,4 @@
-//! The `traefik-externals` directive: names of Traefik's files.
+//! The `traefik-externals` directive: names from Traefik's configuration files.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,41 +21,34 @@ use super::publish_input::{PublishInput, collecting_publishers};
 use crate::network::NetworkMonitor;
 use crate::translate;
 
-/// The directive.
+/// The factory for `traefik-externals` sources.
 pub(super) struct TraefikExternalsDirective {
-    /// What its sources count.
     families: TraefikMetrics,
 }
 
-/// What a server block says of it.
+/// The configuration of a block's `traefik-externals` source.
 struct TraefikSourceConfig {
-    /// The directive.
     directive: Located<config::TraefikExternals>,
-    /// The publishers that are told all its names.
+    /// The publishers that publish all of the block's names.
     all_names: Vec<String>,
-    /// What the source counts.
     families: TraefikMetrics,
 }
 
 /// Counts the queries that reach the directive.
 struct TraefikQueryCounter(TraefikMetrics);
 
-/// Name of the directive.
 pub(crate) const PLUGIN: &str = "traefik-externals";
 
-/// For how long clients may remember that a name has no other types.
+/// The TTL of negative answers for other record types, in seconds.
 const NEGATIVE_TTL: u32 = 30;
 
-/// What names of files need addresses for.
+/// Describes this directive in reports about missing host addresses.
 const REQUESTER: AddressRequester = AddressRequester {
     plugin: PLUGIN,
     lost: "names of Traefik's files have no address and are not served",
 };
 
-// === impl TraefikExternals ===
-
 impl TraefikExternalsDirective {
-    /// Registers what its sources count.
     pub(super) fn register(metrics: &Registry) -> anyhow::Result<Self> {
         let families = TraefikMetrics::register(metrics)?;
         Ok(Self { families })
@@ -72,8 +65,6 @@ impl SingleSourceDirective for TraefikExternalsDirective {
         }))
     }
 }
-
-// === impl ExternalsConfig ===
 
 impl SourceConfig for TraefikSourceConfig {
     fn plugin(&self) -> &'static str {
@@ -134,18 +125,16 @@ impl SourceConfig for TraefikSourceConfig {
     }
 }
 
-// === impl Queries ===
-
 impl LookupLog for TraefikQueryCounter {
     fn record_lookup(&self, qtype: Rtype, plugin: Option<&'static str>) {
-        // It is the last to be asked: what nobody knows is unknown to it.
+        // This source is searched last, so a name that no source has is a miss here.
         if plugin.is_none_or(|plugin| plugin == PLUGIN) {
             self.0.count_query(qtype, plugin.is_some());
         }
     }
 }
 
-/// What the source is told.
+/// Translates a `traefik-externals` directive into the configuration of its task.
 fn build_config(
     directive: &config::TraefikExternals,
     host_ips: watch::Receiver<Vec<IpAddr>>,
@@ -165,7 +154,7 @@ fn build_config(
     }
 }
 
-/// The environment of the process, as far as it is text.
+/// Returns the process's environment variables that are valid UTF-8.
 fn variables() -> EnvVariables {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))

@@ -1,4 +1,4 @@
-//! The whole terminal, for as long as something is shown on it.
+//! Full-screen terminal output for `portolan top`.
 
 use std::io::{IsTerminal as _, Read as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -12,16 +12,14 @@ use rustix::termios::tcgetwinsize;
 
 use crate::terminal::is_plain;
 
-/// The terminal. What was on it comes back at the end.
+/// The terminal in full-screen mode. Its previous contents and settings are restored on drop.
 pub(super) struct TerminalScreen {
-    /// How it was set before.
+    /// The terminal settings to restore.
     before: Termios,
 }
 
-// === impl Screen ===
-
 impl TerminalScreen {
-    /// Takes the terminal.
+    /// Switches the terminal to the alternate screen and unbuffered input.
     pub(super) fn open() -> anyhow::Result<Self> {
         let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
         ensure!(
@@ -30,8 +28,8 @@ impl TerminalScreen {
         );
         let before = tcgetattr(&stdin)?;
         let mut keys = before.clone();
-        // Each key counts at once, and is not shown; so does the one that would end the
-        // program, and leave the terminal as it is now.
+        // Read each key immediately, without echo. That includes Ctrl-C, whose signal would exit
+        // without restoring the terminal.
         keys.local_flags &= !(LocalFlags::ICANON | LocalFlags::ECHO | LocalFlags::ISIG);
         tcsetattr(&stdin, SetArg::TCSANOW, &keys)?;
         let screen = Self { before };
@@ -39,8 +37,8 @@ impl TerminalScreen {
         Ok(screen)
     }
 
-    /// Shows lines, as many and as much of each as there is room for. What others have written
-    /// is text, whatever a terminal would make of it.
+    /// Draws the lines, cropped to the terminal's size. Control characters are escaped, because the
+    /// lines may come from untrusted sources.
     pub(super) fn draw(&self, lines: &[String]) -> anyhow::Result<()> {
         let size = tcgetwinsize(std::io::stdout())?;
         let (rows, columns) = (usize::from(size.ws_row), usize::from(size.ws_col));
@@ -57,7 +55,7 @@ impl TerminalScreen {
         write(&drawn)
     }
 
-    /// Waits for so long: whether somebody has seen enough.
+    /// Waits up to `time` for input, and returns whether the user wants to quit.
     pub(super) fn wait_for_quit(&self, time: Duration) -> anyhow::Result<bool> {
         let mut stdin = std::io::stdin();
         let timeout = PollTimeout::try_from(time)?;
@@ -68,7 +66,7 @@ impl TerminalScreen {
         let mut keys = [0; 16];
         let count = stdin.read(&mut keys)?;
         let keys = keys.get(..count).unwrap_or_default();
-        // A terminal that is gone has nothing more to say.
+        // End of input means that the terminal is gone.
         Ok(keys.is_empty()
             || keys
                 .iter()
@@ -79,34 +77,32 @@ impl TerminalScreen {
 impl Drop for TerminalScreen {
     fn drop(&mut self) {
         drop(write(LEAVE));
-        // A terminal that is gone needs nothing.
+        // If the terminal is gone, there is nothing to restore.
         let _ = tcsetattr(std::io::stdin(), SetArg::TCSANOW, &self.before);
     }
 }
 
-/// Writes to the terminal.
 fn write(text: &str) -> anyhow::Result<()> {
     let mut stdout = std::io::stdout();
     stdout.write_all(text.as_bytes())?;
     Ok(stdout.flush()?)
 }
 
-/// The key that ends programs.
 const CONTROL_C: u8 = 3;
 
-/// Takes another screen than the one with what was printed, and hides the cursor.
+/// Switches to the alternate screen and hides the cursor.
 const ENTER: &str = "\u{1b}[?1049h\u{1b}[?25l";
 
-/// Goes back to it.
+/// Shows the cursor and returns to the main screen.
 const LEAVE: &str = "\u{1b}[?25h\u{1b}[?1049l";
 
-/// To the first line.
+/// Moves the cursor to the top left corner.
 const HOME: &str = "\u{1b}[H";
 
 /// Bold on and off.
 const BOLD: (&str, &str) = ("\u{1b}[1m", "\u{1b}[0m");
 
-/// Clears what is left of a line.
+/// Clears the rest of the line.
 const REST_OF_LINE: &str = "\u{1b}[K";
 
 /// Clears the lines below.

@@ -1,4 +1,4 @@
-//! `portolan wan`.
+//! The `portolan wan` command.
 
 use std::process::ExitCode;
 
@@ -8,7 +8,7 @@ use crate::admin_client::AdminTarget;
 use crate::cli::{ServerArgs, ServerOptions};
 use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
 
-/// Shows the public addresses, and what each server said.
+/// Prints the public addresses and the answer of each lookup server.
 pub(crate) fn command(options: &ServerOptions, args: &ServerArgs) -> ExitCode {
     finish(
         AdminTarget::find(options, args.at.as_deref()).and_then(|server| {
@@ -34,7 +34,7 @@ pub(crate) fn command(options: &ServerOptions, args: &ServerArgs) -> ExitCode {
     )
 }
 
-/// The lines about one family.
+/// Formats the state of one address family as lines of text.
 fn lines((name, family): (&str, &Value)) -> Vec<String> {
     let since = family["since"].as_str().unwrap_or_default();
     let mut lines = vec![match family["address"].as_str() {

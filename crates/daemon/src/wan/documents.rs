@@ -1,4 +1,4 @@
-//! `/api/v1/wan`, and `/` and `/raw` as esddns has them.
+//! The response of `/api/v1/wan`, and the esddns-compatible endpoints `/` and `/raw`.
 
 use std::future::ready;
 use std::time::SystemTime;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::change_log::now;
 
-/// All that is known of the public address.
+/// Returns the full state of the public address as JSON.
 pub(crate) fn document(wan: &WanMonitor) -> Value {
     let [wan4, wan6] = wan.families().map(|family| {
         let answers = family.answers.iter().map(|answer| {
@@ -34,7 +34,7 @@ pub(crate) fn document(wan: &WanMonitor) -> Value {
     json!({ "wan4": wan4, "wan6": wan6 })
 }
 
-/// The endpoint of esddns.
+/// Returns the esddns-compatible `/raw` route.
 pub(crate) fn route(wan: WanMonitor) -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::PublicAddress,
@@ -80,7 +80,7 @@ fn page(wan: &WanMonitor) -> String {
     format!("Public IPv4 address: {address}\nLast check: {checked}\nRecord: {record}\n")
 }
 
-/// The IPv4 address, and the first record that points to it.
+/// Returns the JSON of `/raw`: the IPv4 address and the first record that points to it.
 fn raw(wan: &WanMonitor) -> Value {
     let [family, _] = wan.families();
     let (record, is_in_sync) = wan.first_record().unzip();
@@ -112,7 +112,7 @@ fn raw(wan: &WanMonitor) -> Value {
     })
 }
 
-/// A time in UTC (RFC 3339).
+/// Formats a time as RFC 3339 in UTC.
 fn format_timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }

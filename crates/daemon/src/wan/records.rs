@@ -1,4 +1,4 @@
-//! Finds the records of the table that have the public address, whatever their source.
+//! Finds the records in the table that contain the public address, whatever their source.
 
 use std::sync::Arc;
 
@@ -12,14 +12,12 @@ use crate::active_config::ConfigLayout;
 use crate::addresses::from_rdata;
 use crate::builder::{BuilderHandle, TableObserver};
 
-/// Tells of changes of the table.
+/// Wakes a task when the record table changes.
 #[derive(Default)]
 struct TableChangeNotifier(Notify);
 
-/// So many records are followed.
+/// The maximum number of records that are tracked.
 const MAX_RECORDS: usize = 100;
-
-// === impl Changes ===
 
 impl TableObserver for TableChangeNotifier {
     fn on_table_change(&self) {
@@ -27,7 +25,7 @@ impl TableObserver for TableChangeNotifier {
     }
 }
 
-/// Tells `wan` of the records that the blocks of `layout` answer with, for ever.
+/// Keeps `wan` informed of the served records that contain the public address. Never returns.
 pub(crate) async fn track_records(
     wan: WanMonitor,
     table: Arc<RecordTable>,
@@ -66,7 +64,7 @@ pub(crate) async fn track_records(
     }
 }
 
-/// The records of a name that have the public address.
+/// Returns the records of a name that contain the public address.
 fn find(
     name: &Name,
     snapshot: &TableSnapshot,

@@ -1,4 +1,4 @@
-//! What only the whole cluster tells.
+//! Checks that span several cluster properties.
 
 use std::net::IpAddr;
 
@@ -8,10 +8,10 @@ use crate::directive::docker_cluster::cluster::ClusterOptions;
 use crate::position::SourcePosition;
 use crate::scope::DirectiveScope;
 
-/// The number of seeds that a member uses.
+/// The maximum number of seeds that a member uses.
 const MAX_SEEDS: usize = 64;
 
-/// Checks one cluster.
+/// Reports conflicting ports, too many seeds, and a public address without a secret.
 pub(super) fn check(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -48,7 +48,7 @@ pub(super) fn check(
     }
 }
 
-/// Whether an address is one that the Internet may reach.
+/// Returns whether an address may be reachable from the Internet.
 fn is_exposed(address: IpAddr) -> bool {
     !(is_private(address) || address.to_canonical().is_unspecified())
 }

@@ -17,44 +17,41 @@ use crate::token::Token;
 use crate::words::ArgumentCursor;
 use crate::words::is_true;
 
-/// Sharing names with other servers.
+/// The cluster settings of `docker-cluster`, which share names with other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterOptions {
     /// Whether names are shared. Default no.
     pub enabled: bool,
     /// TCP and UDP port of the membership protocol, 1..=65535. Default 7946.
     pub port: u16,
-    /// Members to join. Empty for discovery by broadcast.
+    /// The members to join. If empty, members are discovered by broadcast.
     pub seeds: Vec<ClusterSeed>,
-    /// Name of this member. Default the host name.
+    /// The name of this member. Defaults to the host name.
     pub node_name: Option<String>,
     /// Address to bind. Default `0.0.0.0`.
     pub bind_address: IpAddr,
-    /// Address that others reach this member by. Default found out.
+    /// The address at which other members reach this one. Detected by default.
     pub advertise: Option<ClusterAddress>,
     /// UDP port of discovery. Default 8889.
     pub discovery_port: u16,
     /// Label that keeps clusters apart, 128 octets of printable ASCII at
     /// most. Not secret. Default empty.
     pub label: String,
-    /// Networks that members may have their addresses in. Empty for any.
+    /// The networks that members' addresses must be in. Empty allows any.
     pub networks: Vec<IpNet>,
     /// Zones that the names of other members must be in. Empty for any.
     pub allowed_zones: Vec<Name>,
-    /// How long the records of a member that failed are kept, 24 h at most.
-    /// Default not at all.
+    /// The time for which the records of a failed member are kept, at most 24 h. Default zero.
     pub dead_hold: Duration,
-    /// How long others keep this member's records after it left, 60 s at
-    /// most. Default 400 ms.
+    /// The time for which other members keep this member's records after it leaves, at most 60 s.
+    /// Default 400 ms.
     pub leave_hold: Duration,
-    /// So many records may one member have, 1..=1000000. Default 65536.
+    /// The maximum number of records per member, 1..=1000000. Default 65536.
     pub max_records: usize,
-    /// What members encrypt with: the first encrypts, each decrypts. Empty
-    /// for plaintext.
+    /// The secrets for cluster traffic: the first encrypts, and all of them decrypt. Empty means
+    /// plaintext.
     pub secrets: Vec<ClusterSecret>,
 }
-
-// === impl Cluster ===
 
 impl Default for ClusterOptions {
     fn default() -> Self {
@@ -77,7 +74,7 @@ impl Default for ClusterOptions {
     }
 }
 
-/// Reads a `cluster_…` property, or refuses one that nobody knows.
+/// Parses a `cluster_…` property, and rejects any unknown property.
 pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
     cluster: &mut ClusterOptions,
@@ -116,14 +113,14 @@ pub(super) fn read_property(
     words.end()
 }
 
-/// Reads `PATH`. The file is read later, if the environment has no secret.
+/// Parses `PATH`. The file is read later, if the environment has no secret.
 pub(super) fn read_secret_file(words: &mut ArgumentCursor<'_>) -> Result<Token, ConfigError> {
     let token = words.expect()?.clone();
     words.end()?;
     Ok(token)
 }
 
-/// Reads the value of a property.
+/// Parses the single value of a property with `parse`.
 fn read<T>(
     words: &mut ArgumentCursor<'_>,
     parse: impl FnOnce(&str) -> Result<T, String>,

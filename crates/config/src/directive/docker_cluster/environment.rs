@@ -1,5 +1,5 @@
-//! The environment variables of `docker-cluster`. They beat the file; an
-//! empty one counts as not set.
+//! The environment variables of `docker-cluster`. They override the file, and an empty one is
+//! treated as unset.
 
 use portolan_proto::Name;
 use portolan_text::unquoted;
@@ -17,8 +17,8 @@ use crate::position::SourcePosition;
 use crate::scope::DirectiveScope;
 use crate::words::is_true;
 
-/// Applies every variable. What is wrong names the variable and stands at the
-/// directive it would have changed.
+/// Applies all variables. Errors name the variable, and are reported at the position of the
+/// directive.
 pub(super) fn apply(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -52,7 +52,7 @@ pub(super) fn apply(
     apply_cluster(scope, position, &mut docker.cluster);
 }
 
-/// Applies the name of the host, which Joyride 1 published when told to.
+/// Applies `JOYRIDE_HOSTNAME`, the host's own name, if `JOYRIDE_HOSTNAME_DNS_ENTRY` is true.
 fn apply_host_name(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -67,7 +67,7 @@ fn apply_host_name(
     }
     match Name::from_ascii_or_idn(&text) {
         Ok(name) if !name.is_root() && !name.is_wildcard() => docker.host_name = Some(name),
-        // It is no reason to serve nothing at all.
+        // An invalid host name is not worth refusing to start.
         _ => scope.sink.warn(
             position,
             format!("invalid JOYRIDE_HOSTNAME env var: {text}: it has no effect"),
@@ -75,7 +75,7 @@ fn apply_host_name(
     }
 }
 
-/// What `HOSTIP` says, if it is set.
+/// Parses `HOSTIP`, or returns `None` if it is not set.
 pub(crate) fn host_of_environment(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -85,12 +85,12 @@ pub(crate) fn host_of_environment(
     Some(host.unwrap_or_else(|text| {
         let message = format!("invalid HOSTIP env var: {text} (expected an IP address)");
         scope.error_in(position, message);
-        // The error keeps this from being used.
+        // This placeholder is never used, because loading fails.
         HostAddresses::detected()
     }))
 }
 
-/// Applies the variables of Joyride 1, which the others beat.
+/// Applies the deprecated variables of Joyride 1, which the current ones override.
 fn apply_legacy(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -115,8 +115,8 @@ fn apply_legacy(
     }
 }
 
-/// Applies the variables of the cluster, the secret apart. They are checked
-/// also when there is no cluster.
+/// Applies the cluster variables, except for the secret. They are validated even if clustering is
+/// disabled.
 fn apply_cluster(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -159,18 +159,15 @@ fn apply_cluster(
     );
 }
 
-/// Puts variables in the place of what the file says.
+/// Overrides configuration values with environment variables.
 struct EnvOverrides<'s, 'a> {
-    /// The surroundings of the directive.
     scope: &'s mut DirectiveScope<'a>,
-    /// Where mistakes stand.
+    /// The position at which errors are reported.
     position: &'s SourcePosition,
 }
 
-// === impl Setter ===
-
 impl EnvOverrides<'_, '_> {
-    /// Reads a variable, if it is set.
+    /// Parses the variable `name` into `into`, if it is set.
     fn apply<T>(
         &mut self,
         name: &str,

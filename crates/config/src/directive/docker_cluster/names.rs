@@ -1,4 +1,5 @@
-//! Names of containers that no label of ours has, and where names point.
+//! The `docker-cluster` properties for names from patterns and other tools' labels, and for the
+//! address that names point to.
 
 use portolan_proto::Name;
 use portolan_text::LabelSelector;
@@ -13,7 +14,7 @@ use crate::suggestion::suggestion;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// Reads one of the properties of such names.
+/// Parses a `names`, `names_of`, `only` or `target` property.
 pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -86,12 +87,12 @@ pub(super) fn read_property(
     Ok(())
 }
 
-/// Whether `names_of` takes a word.
+/// Returns whether `text` is a valid argument of `names_of`.
 pub(super) fn is_tool(text: &str) -> bool {
     matches!(text, "traefik" | "nginx-proxy") || caddy_prefix(text).is_some()
 }
 
-/// Says which tool is probably meant by a word that is none, or which there are.
+/// Returns an error suffix that suggests the closest tool name, or lists all of them.
 fn tool_suggestion(text: &str) -> String {
     let tools = ["traefik", "caddy", "nginx-proxy"];
     let mut begun = tools.iter().filter(|tool| tool.starts_with(text));
@@ -104,8 +105,7 @@ fn tool_suggestion(text: &str) -> String {
     }
 }
 
-/// What may surprise about a selector: that it is about labels, and about nothing else that
-/// is known of a container.
+/// Returns a warning if a selector seems to refer to something other than a label.
 fn selector_warning(text: &str, selector: &LabelSelector) -> Option<String> {
     if let Some(key) = selector.keys().find(|key| key.contains(['{', '}', ':'])) {
         return Some(format!(
@@ -125,7 +125,7 @@ fn selector_warning(text: &str, selector: &LabelSelector) -> Option<String> {
     })
 }
 
-/// Reads a pattern.
+/// Parses and validates a name pattern.
 fn read_pattern(text: &str) -> Result<NamePattern, String> {
     if is_tool(text) {
         return Err(format!(
@@ -155,7 +155,7 @@ fn read_pattern(text: &str) -> Result<NamePattern, String> {
                 .to_owned(),
         );
     }
-    // A value is one label, as far as this can be told.
+    // Validate a sample name in which each placeholder is one label.
     let sample = pattern.0.iter().map(|part| match part {
         PatternSegment::Text(text) => text.as_str(),
         PatternSegment::Value(_) => "x",
@@ -169,12 +169,13 @@ fn read_pattern(text: &str) -> Result<NamePattern, String> {
     Ok(pattern)
 }
 
-/// Reads what stands between braces.
+/// Parses the text between the braces of a placeholder.
 fn read_placeholder(text: &str) -> Result<Placeholder, String> {
     if let Some(key) = text.strip_prefix("label:") {
         return match key {
             "" => Err("{label:} lacks a label, as in {label:app.name}".to_owned()),
-            // Events of the engine say something else there.
+            // In engine events, these attributes hold the container's name and image, not the
+            // label.
             "name" => Err(
                 "a label called 'name' cannot be used: for the container's name, write \
                      {container}"
@@ -201,9 +202,9 @@ fn read_placeholder(text: &str) -> Result<Placeholder, String> {
     })
 }
 
-/// What may surprise about a pattern.
+/// Returns a warning if a pattern is likely to behave unexpectedly.
 fn pattern_warning(pattern: &NamePattern) -> Option<&'static str> {
-    // A host has one container of a name.
+    // A container name is unique on a host.
     let mut distinguishing = [
         Placeholder::Project,
         Placeholder::Container,
@@ -234,7 +235,7 @@ fn pattern_warning(pattern: &NamePattern) -> Option<&'static str> {
     }
 }
 
-/// The prefix of labels that `caddy` or `caddy=PREFIX` stands for.
+/// Returns the label prefix for `caddy` or `caddy=PREFIX`, or `None` for any other text.
 fn caddy_prefix(text: &str) -> Option<&str> {
     match text {
         "caddy" => Some(text),
@@ -242,7 +243,6 @@ fn caddy_prefix(text: &str) -> Option<&str> {
     }
 }
 
-/// Says what is wrong with a word.
 fn error(
     words: &ArgumentCursor<'_>,
     token: &Token,
@@ -252,11 +252,11 @@ fn error(
     words.error_at(token, format!("invalid {what}: {}: {problem}", token.text))
 }
 
-/// What may surprise about addresses of containers.
+/// The warning for `target container` without a list of networks.
 const BRIDGE_NETWORK_WARNING: &str = "target container: addresses on bridge networks (Docker's default) are reachable only from \
      this host; list networks that other hosts can reach, as in 'target container lan'";
 
-/// The placeholders, but for `{label:KEY}`.
+/// All placeholders except `{label:KEY}`.
 const PLACEHOLDERS: [Placeholder; 9] = [
     Placeholder::Service,
     Placeholder::Project,

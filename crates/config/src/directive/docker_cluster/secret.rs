@@ -1,4 +1,4 @@
-//! The secrets of a cluster, which no message and no log may show.
+//! The secrets of a cluster, which must never appear in messages or logs.
 
 use std::fmt;
 use std::path::Path;
@@ -9,7 +9,7 @@ use crate::secret_file::SecretFileError;
 use crate::secret_file::read_file;
 use crate::token::Token;
 
-/// Where a key that encrypts what members say comes from. Not shown.
+/// A key or passphrase that encrypts the traffic between cluster members. `Debug` hides its value.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum ClusterSecret {
     /// A key of 16, 24 or 32 octets.
@@ -18,10 +18,10 @@ pub enum ClusterSecret {
     Passphrase(String),
 }
 
-/// Why octets are no secret. Holds nothing of them.
+/// An error from parsing a cluster secret. It never contains any part of the secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SecretError {
-    /// The length is not that of a key.
+    /// The length is not a valid key length.
     #[error("{0} bytes long, must be 16, 24 or 32")]
     NotKey(usize),
     /// Neither a key nor long enough for a passphrase.
@@ -35,34 +35,31 @@ pub(crate) enum SecretError {
     NotText(usize),
 }
 
-/// Why a file gives no secrets.
+/// An error from reading a file of cluster secrets.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClusterSecretFileError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error(transparent)]
     Read(#[from] SecretFileError),
-    /// No line has anything in it.
+    /// All lines are empty.
     #[error("the file contains no secret: {FILE_RULE}")]
     Empty,
-    /// More than [`MAX_SECRETS`].
+    /// The file contains more than [`MAX_SECRETS`] secrets.
     #[error("more than {MAX_SECRETS} secrets: remove those that no member uses any more")]
     TooMany,
-    /// A line is no secret.
+    /// A line is not a valid secret.
     #[error("line {line}: {problem}: {FILE_RULE}")]
     Line {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong with it.
         problem: SecretError,
     },
 }
 
-// === impl ClusterSecret ===
-
 impl ClusterSecret {
-    /// Reads the value of `CLUSTER_SECRET`: a key, unless it says that it is
-    /// a passphrase. A text of another length than a key's is refused, as in
-    /// Joyride: it is more likely a mistake than a passphrase.
+    /// Parses the value of `CLUSTER_SECRET`: a key, or a passphrase if it has the `passphrase:`
+    /// prefix. As in Joyride, other text without a valid key length is rejected, because it is more
+    /// likely a typo than a passphrase.
     fn from_variable(text: &str) -> Result<Self, SecretError> {
         match text.strip_prefix(PASSPHRASE_PREFIX) {
             Some(phrase) => Self::passphrase(phrase),
@@ -70,7 +67,7 @@ impl ClusterSecret {
         }
     }
 
-    /// Reads a line of a file: a key, or else a passphrase.
+    /// Parses a line of a secrets file as a key, or else as a passphrase.
     fn from_line(line: &[u8]) -> Result<Self, SecretError> {
         let text = std::str::from_utf8(line);
         if let Ok(text) = text
@@ -88,8 +85,8 @@ impl ClusterSecret {
             .and_then(Self::passphrase)
     }
 
-    /// Whether an editor has put a byte order mark before it. It stays: the
-    /// other members may have the same file.
+    /// Returns whether the secret begins with a byte order mark. The mark is not stripped, because
+    /// other members may use the same file.
     fn has_bom(&self) -> bool {
         let octets = match self {
             Self::Key(octets) => octets,
@@ -98,14 +95,14 @@ impl ClusterSecret {
         octets.starts_with(b"\xef\xbb\xbf")
     }
 
-    /// Takes a key, if it has the length of one.
+    /// Returns a key if `octets` has a valid key length.
     fn key(octets: &[u8]) -> Option<Self> {
         [16, 24, 32]
             .contains(&octets.len())
             .then(|| Self::Key(octets.to_vec()))
     }
 
-    /// Takes a passphrase, if it is long enough.
+    /// Returns a passphrase, or an error if `text` is too short.
     fn passphrase(text: &str) -> Result<Self, SecretError> {
         if text.len() < MIN_PASSPHRASE {
             return Err(SecretError::WeakPassphrase(text.len()));
@@ -123,8 +120,8 @@ impl fmt::Debug for ClusterSecret {
     }
 }
 
-/// Finds the secrets: in the environment, else in the file that the
-/// configuration names. There are none after a mistake.
+/// Loads the secrets from the environment, or else from the file that the configuration names.
+/// Returns none after reporting an error.
 pub(super) fn find(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -169,7 +166,7 @@ pub(super) fn find(
     }
 }
 
-/// The secret of `CLUSTER_SECRET`.
+/// Parses the value of `CLUSTER_SECRET`, with a user-facing error message.
 fn parse_variable(value: &str) -> Result<Vec<ClusterSecret>, String> {
     ClusterSecret::from_variable(value)
         .map(|secret| vec![secret])
@@ -181,7 +178,7 @@ fn parse_variable(value: &str) -> Result<Vec<ClusterSecret>, String> {
         })
 }
 
-/// The secrets of a file that a variable or a property names.
+/// Reads a secrets file. `what` names the variable or property in error messages.
 fn read_secrets_file(what: &str, path: &str) -> Result<Vec<ClusterSecret>, String> {
     read_file(Path::new(path))
         .map_err(ClusterSecretFileError::from)
@@ -189,7 +186,7 @@ fn read_secrets_file(what: &str, path: &str) -> Result<Vec<ClusterSecret>, Strin
         .map_err(|problem| format!("invalid {what}: {path}: {problem}"))
 }
 
-/// Reads one secret a line; empty lines do not matter.
+/// Parses one secret per line, skipping empty lines.
 fn read_lines(octets: &[u8]) -> Result<Vec<ClusterSecret>, ClusterSecretFileError> {
     let mut secrets = Vec::new();
     for (index, line) in octets.split(|octet| *octet == b'\n').enumerate() {
@@ -216,16 +213,16 @@ fn read_lines(octets: &[u8]) -> Result<Vec<ClusterSecret>, ClusterSecretFileErro
     Ok(secrets)
 }
 
-/// What stands before a passphrase.
+/// The prefix that marks a passphrase.
 const PASSPHRASE_PREFIX: &str = "passphrase:";
 
-/// So long, in octets, is the shortest passphrase.
+/// The minimum length of a passphrase, in octets.
 const MIN_PASSPHRASE: usize = 8;
 
-/// So many secrets may a file hold.
+/// The maximum number of secrets in a file.
 const MAX_SECRETS: usize = 16;
 
-/// What a file with secrets looks like.
+/// The description of the file format, for error messages.
 const FILE_RULE: &str = "write one secret per line, either a key of 16, 24 or 32 bytes or a passphrase of at least 8 \
      bytes";
 
@@ -233,12 +230,10 @@ const FILE_RULE: &str = "write one secret per line, either a key of 16, 24 or 32
 mod tests {
     use super::*;
 
-    /// A key.
     fn key(text: &str) -> ClusterSecret {
         ClusterSecret::Key(text.as_bytes().to_vec())
     }
 
-    /// A passphrase.
     fn phrase(text: &str) -> ClusterSecret {
         ClusterSecret::Passphrase(text.to_owned())
     }
@@ -252,7 +247,7 @@ mod tests {
             ClusterSecret::from_variable("passphrase:horse battery"),
             Ok(phrase("horse battery"))
         );
-        // The prefix counts also where the whole has the length of a key.
+        // The prefix applies even if the whole value has the length of a key.
         assert_eq!(
             ClusterSecret::from_variable("passphrase:correct horse"),
             Ok(phrase("correct horse"))

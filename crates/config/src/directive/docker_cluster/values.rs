@@ -1,7 +1,7 @@
-//! The values of the `cluster_…` properties and variables.
+//! Parsers for the values of the `cluster_…` properties and variables.
 //!
-//! Each function reads one text. Its error is what follows
-//! `invalid PROPERTY: `, for the file and the environment alike.
+//! Each function parses one text. Its error is the text that follows `invalid PROPERTY: `, for both
+//! the file and the environment.
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -18,28 +18,26 @@ use crate::duration::SignedDuration;
 use crate::words::parse_integer;
 use crate::zone::parse_zones;
 
-/// A member to join.
+/// The address of an existing cluster member to join.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterSeed {
-    /// Address or host name.
+    /// The IP address or host name.
     pub host: String,
-    /// Port; `None` for the cluster's own.
+    /// The port, or `None` for this member's cluster port.
     pub port: Option<u16>,
 }
 
-/// An address that others reach this member by.
+/// The address that a member advertises to the other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterAddress {
-    /// The address; not unspecified, multicast or broadcast.
+    /// The IP address, which is not unspecified, multicast or broadcast.
     pub address: IpAddr,
-    /// Port; `None` for the cluster's own.
+    /// The port, or `None` for this member's cluster port.
     pub port: Option<u16>,
 }
 
-// === impl ClusterSeed ===
-
 impl ClusterSeed {
-    /// Reads `host`, `host:port` or `[v6]:port`.
+    /// Parses `host`, `host:port` or `[v6]:port`.
     fn parse(text: &str) -> Option<Self> {
         if text.parse::<IpAddr>().is_ok() {
             return Some(Self {
@@ -62,7 +60,7 @@ impl ClusterSeed {
     }
 }
 
-/// The membership port a text says.
+/// Parses the membership port, 1..=65535.
 pub(super) fn port(text: &str) -> Result<u16, String> {
     let number = parse_integer(text).ok_or_else(|| text.to_owned())?;
     u16::try_from(number)
@@ -71,7 +69,7 @@ pub(super) fn port(text: &str) -> Result<u16, String> {
         .ok_or_else(|| format!("cluster port must be between 1 and 65535, got {text}"))
 }
 
-/// The discovery port a text says; 0 is the default.
+/// Parses the discovery port. 0 selects the default.
 pub(super) fn discovery_port(text: &str) -> Result<u16, String> {
     let port = parse_integer(text)
         .and_then(|port| u16::try_from(port).ok())
@@ -83,14 +81,14 @@ pub(super) fn discovery_port(text: &str) -> Result<u16, String> {
     })
 }
 
-/// The members of a list; empty parts count for nothing.
+/// Parses a list of seeds, ignoring empty items.
 pub(super) fn seeds(text: &str) -> Result<Vec<ClusterSeed>, String> {
     words(text)
         .map(|seed| ClusterSeed::parse(seed).ok_or_else(|| format!("{seed} (host:port)")))
         .collect()
 }
 
-/// The address to bind.
+/// Parses the bind address, which must not be multicast or broadcast.
 pub(super) fn bind_address(text: &str) -> Result<IpAddr, String> {
     let address: Option<IpAddr> = text.parse().ok();
     let one = |address: &IpAddr| !(address.is_multicast() || *address == BROADCAST);
@@ -99,7 +97,7 @@ pub(super) fn bind_address(text: &str) -> Result<IpAddr, String> {
         .ok_or_else(|| format!("{text} (an address of this host, or 0.0.0.0 or ::)"))
 }
 
-/// The name of a member.
+/// Validates a member name: no whitespace, control characters or `#`.
 pub(super) fn node_name(text: &str) -> Result<String, String> {
     let shown = |c: char| !c.is_control() && !c.is_whitespace() && c != '#';
     if !text.is_empty() && text.len() <= MAX_NODE_NAME && text.chars().all(shown) {
@@ -110,7 +108,7 @@ pub(super) fn node_name(text: &str) -> Result<String, String> {
     ))
 }
 
-/// The address that others reach us by.
+/// Parses the advertised address, with an optional port.
 pub(super) fn advertise_address(text: &str) -> Result<ClusterAddress, String> {
     let read = match text.parse::<SocketAddr>() {
         Ok(both) if both.port() > 0 => Some((both.ip(), Some(both.port()))),
@@ -130,7 +128,7 @@ pub(super) fn advertise_address(text: &str) -> Result<ClusterAddress, String> {
         })
 }
 
-/// The label of a cluster.
+/// Validates a cluster label, which must be printable ASCII.
 pub(super) fn label(text: &str) -> Result<String, String> {
     let printable = text.bytes().all(|octet| matches!(octet, b' '..=b'~'));
     if printable && LABEL_LENGTHS.contains(&text.len()) {
@@ -143,7 +141,7 @@ pub(super) fn label(text: &str) -> Result<String, String> {
     ))
 }
 
-/// The networks of a list; an address is a network of one.
+/// Parses a list of networks. A bare address is a single-host network.
 pub(super) fn networks(text: &str) -> Result<Vec<IpNet>, String> {
     let networks = words(text).map(|item| {
         parse_range(item)
@@ -152,7 +150,7 @@ pub(super) fn networks(text: &str) -> Result<Vec<IpNet>, String> {
     not_empty(text, networks.collect::<Result<_, _>>()?)
 }
 
-/// The zones of a list.
+/// Parses a list of zone names, rejecting wildcards and address ranges.
 pub(super) fn zones(text: &str) -> Result<Vec<Name>, String> {
     let mut zones = Vec::new();
     for item in words(text) {
@@ -173,17 +171,17 @@ pub(super) fn zones(text: &str) -> Result<Vec<Name>, String> {
     not_empty(text, zones)
 }
 
-/// How long the records of a member that failed are kept.
+/// Parses the time for which the records of a failed member are kept, at most 24 h.
 pub(super) fn dead_hold(text: &str) -> Result<Duration, String> {
     hold(text, Duration::from_secs(24 * 60 * 60), "24h")
 }
 
-/// How long the records of a member that left are kept.
+/// Parses the time for which the records of a member that left are kept, at most 60 s.
 pub(super) fn leave_hold(text: &str) -> Result<Duration, String> {
     hold(text, Duration::from_secs(60), "60s")
 }
 
-/// How many records a member may have.
+/// Parses the maximum number of records per member.
 pub(super) fn max_records(text: &str) -> Result<usize, String> {
     parse_integer(text)
         .and_then(|number| usize::try_from(number).ok())
@@ -194,7 +192,7 @@ pub(super) fn max_records(text: &str) -> Result<usize, String> {
         })
 }
 
-/// A duration of zero up to a longest one, which is also given as text.
+/// Parses a duration from zero to `max`. `max_text` is that limit as shown in errors.
 fn hold(text: &str, max: Duration, max_text: &str) -> Result<Duration, String> {
     let duration = SignedDuration::parse(text).map_err(|error| error.to_string())?;
     duration
@@ -203,8 +201,7 @@ fn hold(text: &str, max: Duration, max_text: &str) -> Result<Duration, String> {
         .ok_or_else(|| format!("{text} (0s to {max_text})"))
 }
 
-/// Refuses a list without items: what restricts must not come to mean no
-/// restriction.
+/// Rejects an empty list, which would turn a restriction into no restriction.
 fn not_empty<T>(text: &str, items: Vec<T>) -> Result<Vec<T>, String> {
     if items.is_empty() {
         return Err(format!("{text:?} (the list is empty)"));
@@ -212,21 +209,21 @@ fn not_empty<T>(text: &str, items: Vec<T>) -> Result<Vec<T>, String> {
     Ok(items)
 }
 
-/// How long a label may be, in octets.
+/// The valid lengths of a cluster label, in octets.
 const LABEL_LENGTHS: RangeInclusive<usize> = 1..=128;
 
-/// The numbers `cluster_max_records` may be.
+/// The valid range of `cluster_max_records`.
 const MAX_RECORDS: RangeInclusive<usize> = 1..=1_000_000;
 
-/// Longest name of a member, in octets.
+/// The maximum length of a member name, in octets.
 const MAX_NODE_NAME: usize = 128;
 
-/// The address that means all hosts (RFC 919).
+/// The limited broadcast address (RFC 919).
 const BROADCAST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::BROADCAST);
 
-/// Whether a text may be the name of a host (RFC 1123 section 2.1), or one with
-/// underscores, as container names have them. One that ends in a number is a
-/// mistyped address.
+/// Returns whether `text` is a valid host name (RFC 1123 section 2.1), also allowing the
+/// underscores that container names use. A name that ends in a number is treated as a mistyped
+/// address.
 fn is_host_name(text: &str) -> bool {
     let text = text.strip_suffix('.').unwrap_or(text);
     let is_inner = |octet: u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
@@ -239,7 +236,6 @@ fn is_host_name(text: &str) -> bool {
     text.len() <= 253 && !is_number && text.split('.').all(is_label)
 }
 
-/// The port of discovery where none is given.
 pub(super) const DEFAULT_DISCOVERY_PORT: u16 = 8889;
 
 #[cfg(test)]

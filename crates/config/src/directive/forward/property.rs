@@ -24,7 +24,6 @@ use crate::mnemonic;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// Reads one property.
 pub(super) fn read(
     words: &mut ArgumentCursor<'_>,
     forward: &mut ForwardStanza,
@@ -78,7 +77,7 @@ pub(super) fn read(
     Ok(())
 }
 
-/// The property of this name, if it has no value.
+/// Returns the field for a boolean property, or `None` if `property` is not one.
 fn flag<'f>(forward: &'f mut ForwardStanza, property: &str) -> Option<&'f mut bool> {
     Some(match property {
         "force_tcp" => &mut forward.force_tcp,
@@ -91,7 +90,7 @@ fn flag<'f>(forward: &'f mut ForwardStanza, property: &str) -> Option<&'f mut bo
     })
 }
 
-/// Reads a property of encrypted upstreams, of addresses or of clients.
+/// Parses a property about encryption, addresses or client access.
 fn read_connection_property(
     words: &mut ArgumentCursor<'_>,
     forward: &mut ForwardStanza,
@@ -133,7 +132,7 @@ fn read_connection_property(
     Ok(())
 }
 
-/// Reads `DURATION [no_rec] [domain FQDN] [strict]`.
+/// Parses `DURATION [no_rec] [domain FQDN] [strict]`.
 fn read_health_check(words: &mut ArgumentCursor<'_>) -> Result<HealthCheck, ConfigError> {
     let mut check = HealthCheck {
         interval: words.duration("health_check")?,
@@ -164,7 +163,6 @@ fn read_health_check(words: &mut ArgumentCursor<'_>) -> Result<HealthCheck, Conf
     Ok(check)
 }
 
-/// Reads the name of a policy.
 fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ForwardPolicy, ConfigError> {
     let token = words.expect()?;
     Ok(match token.text.as_str() {
@@ -180,7 +178,7 @@ fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ForwardPolicy, ConfigEr
     })
 }
 
-/// Reads `RCODE…`.
+/// Parses `RCODE…`.
 fn read_rcodes(words: &mut ArgumentCursor<'_>) -> Result<BTreeSet<Rcode>, ConfigError> {
     words
         .expect_rest()?
@@ -193,7 +191,7 @@ fn read_rcodes(words: &mut ArgumentCursor<'_>) -> Result<BTreeSet<Rcode>, Config
         .collect()
 }
 
-/// Reads `[CERT KEY] [CA]`.
+/// Parses `[CERT KEY] [CA]`.
 fn read_tls(words: &mut ArgumentCursor<'_>) -> Result<TlsFiles, ConfigError> {
     let path = |token: &Token| PathBuf::from(&token.text);
     Ok(match words.rest() {
@@ -214,7 +212,7 @@ fn read_tls(words: &mut ArgumentCursor<'_>) -> Result<TlsFiles, ConfigError> {
     })
 }
 
-/// The address of a resolver, whose port is 53 unless given.
+/// Parses the address of a resolver. The port defaults to 53.
 fn read_resolver(words: &ArgumentCursor<'_>, token: &Token) -> Result<SocketAddr, ConfigError> {
     let text = token.text.as_str();
     text.parse::<SocketAddr>()
@@ -231,7 +229,7 @@ fn read_resolver(words: &ArgumentCursor<'_>, token: &Token) -> Result<SocketAddr
         })
 }
 
-/// Reads `any`, `local` or `CIDR…`.
+/// Parses `any`, `local` or `CIDR…`.
 pub(crate) fn read_allow_from(
     words: &mut ArgumentCursor<'_>,
     allow_from: &mut Option<AllowFrom>,
@@ -268,7 +266,8 @@ pub(crate) fn read_allow_from(
     Ok(())
 }
 
-/// Names the word for clients whom other programs have another word for.
+/// Replaces `error` with a suggestion if the word is another program's keyword for a group of
+/// clients.
 fn suggest_clients(words: &ArgumentCursor<'_>, token: &Token, error: ConfigError) -> ConfigError {
     let lower = token.text.to_ascii_lowercase();
     let remedy = match lower.as_str() {
@@ -285,7 +284,7 @@ fn suggest_clients(words: &ArgumentCursor<'_>, token: &Token, error: ConfigError
     words.error_at(token, format!("unknown clients '{}': {remedy}", token.text))
 }
 
-/// How they are written.
+/// The syntax of the properties of `forward`.
 pub(super) const PROPERTIES: &[PropertyForm] = &[
     PropertyForm::words("except NAME..."),
     PropertyForm::word("policy random|round_robin|sequential|fastest"),

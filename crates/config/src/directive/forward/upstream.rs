@@ -1,4 +1,4 @@
-//! Upstreams as they are written: addresses, host names, files.
+//! Parses the upstreams of `forward`: addresses, host names and files.
 
 use std::io;
 use std::net::IpAddr;
@@ -12,29 +12,29 @@ use crate::foreign_syntax;
 use crate::foreign_syntax::hostname;
 use crate::position::SourcePosition;
 
-/// One thing to forward to.
+/// One `TO` argument of a `forward` directive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Upstream {
-    /// A server.
+    /// A single server.
     Server(UpstreamServer),
-    /// A file in the form of `resolv.conf`, whose name servers are meant.
+    /// A file in `resolv.conf` format, whose name servers are used.
     ResolvConf(PathBuf),
 }
 
 /// A server to forward to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpstreamServer {
-    /// How it is asked.
+    /// The protocol used to query the server.
     pub transport: UpstreamTransport,
-    /// Where it is.
+    /// The address or host name of the server.
     pub host: UpstreamHost,
     /// Port; 53, 853 or 443 by default.
     pub port: u16,
-    /// Name the server must prove, of an encrypted transport.
+    /// The name that the server's certificate must match, for an encrypted transport.
     pub server_name: Option<String>,
 }
 
-/// How an upstream is asked.
+/// The protocol used to query an upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpstreamTransport {
     /// Plain DNS over UDP and TCP.
@@ -45,24 +45,22 @@ pub enum UpstreamTransport {
     Https,
 }
 
-/// Where an upstream is.
+/// The address or host name of an upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpstreamHost {
-    /// At an address.
+    /// An IP address.
     Address {
-        /// The address.
+        /// The IP address.
         address: IpAddr,
         /// Interface of a link-local address.
         scope: Option<String>,
     },
-    /// At the addresses of a host name, which is resolved elsewhere.
+    /// A host name, which the forwarder resolves at run time.
     Hostname(Name),
 }
 
-// === impl Upstream ===
-
 impl Upstream {
-    /// Reads one TO.
+    /// Parses one `TO` argument.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (transport, rest) = match text.split_once("://") {
             None => (UpstreamTransport::Dns, text),
@@ -95,18 +93,18 @@ impl Upstream {
             })
     }
 
-    /// Whether it is asked over an encrypted transport.
+    /// Returns whether the upstream is queried over TLS or HTTPS.
     pub fn is_encrypted(&self) -> bool {
         matches!(self, Self::Server(server) if server.transport != UpstreamTransport::Dns)
     }
 
-    /// Whether it says itself which name the server must prove.
+    /// Returns whether the upstream specifies its own TLS server name.
     pub(super) fn has_server_name(&self) -> bool {
         matches!(self, Self::Server(server) if server.server_name.is_some())
     }
 
-    /// How many servers this stands for. A file that cannot be read counts
-    /// as one: it may be there when the server starts.
+    /// Returns the number of servers that this argument represents. An unreadable file is counted
+    /// as one, because it may exist when the server starts.
     pub(super) fn count(&self, position: &SourcePosition, sink: &mut Diagnostics) -> usize {
         let Self::ResolvConf(path) = self else {
             return 1;
@@ -129,11 +127,9 @@ impl Upstream {
     }
 }
 
-// === impl UpstreamServer ===
-
 impl UpstreamServer {
-    /// Reads `HOST[%ZONE][:PORT]`. `%ZONE` is an interface in plain DNS and
-    /// the name of the server otherwise; the port stands after it.
+    /// Parses `HOST[%ZONE][:PORT]`. `%ZONE` is an interface for plain DNS, and the TLS server name
+    /// otherwise.
     fn parse(transport: UpstreamTransport, text: &str) -> Result<Self, String> {
         let (host, zone, port) = split(text).ok_or_else(|| not_address(text))?;
         let port = match port {
@@ -164,14 +160,13 @@ impl UpstreamServer {
     }
 }
 
-/// Reads a file in the form of `resolv.conf`.
+/// Reads a file in `resolv.conf` format, up to `MAX_RESOLV_CONF` octets.
 fn read_resolv_conf(path: &Path) -> io::Result<String> {
     let bytes = portolan_text::file::read(path, MAX_RESOLV_CONF)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The name servers of a text in the form of `resolv.conf`, with the
-/// interface of link-local ones.
+/// Returns the name servers in a `resolv.conf` text, with the interface of link-local ones.
 fn nameservers(text: &str) -> Vec<(IpAddr, Option<String>)> {
     text.lines()
         .filter_map(|line| {
@@ -189,8 +184,8 @@ fn nameservers(text: &str) -> Vec<(IpAddr, Option<String>)> {
         .collect()
 }
 
-/// Splits `HOST[%ZONE][:PORT]`; an IPv6 address with a port stands in
-/// brackets, with its zone.
+/// Splits `HOST[%ZONE][:PORT]`. An IPv6 address with a port is enclosed in brackets together with
+/// its zone.
 fn split(text: &str) -> Option<(&str, Option<&str>, Option<&str>)> {
     let (host, port) = if let Some(rest) = text.strip_prefix('[') {
         let (host, after) = rest.split_once(']')?;
@@ -201,8 +196,7 @@ fn split(text: &str) -> Option<(&str, Option<&str>, Option<&str>)> {
         }
     } else {
         match text.rsplit_once(':') {
-            // More colons than one belong to an IPv6 address. Behind a zone
-            // there can be a port again.
+            // Several colons indicate an IPv6 address, but a port may still follow a zone.
             Some((host, port)) if !host.contains(':') || host.contains('%') => (host, Some(port)),
             _ => (text, None),
         }
@@ -213,7 +207,7 @@ fn split(text: &str) -> Option<(&str, Option<&str>, Option<&str>)> {
     })
 }
 
-/// The transport of a scheme.
+/// Returns the transport for a URL scheme.
 fn transport_of(scheme: &str, text: &str) -> Result<UpstreamTransport, String> {
     match scheme.to_ascii_lowercase().as_str() {
         "dns" => Ok(UpstreamTransport::Dns),
@@ -226,7 +220,6 @@ fn transport_of(scheme: &str, text: &str) -> Result<UpstreamTransport, String> {
     }
 }
 
-/// The port of a transport.
 fn default_port(transport: UpstreamTransport) -> u16 {
     match transport {
         UpstreamTransport::Dns => 53,
@@ -235,24 +228,23 @@ fn default_port(transport: UpstreamTransport) -> u16 {
     }
 }
 
-/// Whether a text is meant as a path, or happens to be one.
+/// Returns whether `text` looks like a path or names an existing file.
 fn is_path(text: &str) -> bool {
     text.starts_with(['/', '.']) || Path::new(text).is_file()
 }
 
-/// Says that a text is nothing to forward to.
+/// Returns the error message for a text that is not a valid upstream.
 fn not_address(text: &str) -> String {
     format!("failed to resolve {text:?}: not an IP address, host name or file")
 }
 
-/// So much of a `resolv.conf` is read, in octets.
+/// The size limit of a `resolv.conf` file, in octets.
 const MAX_RESOLV_CONF: u64 = 64 * 1024;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A server at an address.
     fn server(
         transport: UpstreamTransport,
         address: &str,

@@ -1,8 +1,9 @@
-//! Publishers by the environment of external-dns-docker alone.
+//! Configures publishers from the environment variables of external-dns-docker.
 //!
-//! Its variables are its flags in capitals behind `EXTERNAL_DNS_`. Publishers are made where
-//! no block has `publish`, in the first one with `docker-cluster`, and take over what that
-//! program has published. A value that cannot be read is an error.
+//! That program's variables are its flags in upper case with the prefix `EXTERNAL_DNS_`. If no
+//! server block contains `publish`, the publishers are added to the first block with
+//! `docker-cluster`, and they adopt the records that external-dns-docker has published. An invalid
+//! value is an error.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -29,13 +30,13 @@ use crate::key::DEFAULT_PORT;
 use crate::position::Located;
 use crate::zone::parse_zones;
 
-/// What the flags of a server begin with, and those of one zone of several.
+/// The prefix of the flags that configure a single server.
 const SERVER_FLAG_PREFIX: &str = "rfc2136-";
 
-/// What the flags of one zone of several begin with; then comes its name.
+/// The prefix of the flags that configure one of several zones. The zone's name follows it.
 const ZONE_FLAG_PREFIX: &str = "rfc2136-zone-";
 
-/// What the flags of one zone end in; the longer ones first.
+/// The suffixes of the per-zone flags, longest first.
 const ZONE_FLAG_SUFFIXES: [&str; 9] = [
     "-tsig-secret-file",
     "-tsig-secret",
@@ -48,7 +49,7 @@ const ZONE_FLAG_SUFFIXES: [&str; 9] = [
     "-zone",
 ];
 
-/// The flags that are read and belong to no server.
+/// The supported flags that are not specific to a server.
 const COMMON_FLAGS: [&str; 11] = [
     "owner-id",
     "interval",
@@ -58,17 +59,18 @@ const COMMON_FLAGS: [&str; 11] = [
     "reconcile-backoff-max",
     "docker-host",
     "health-port",
-    // These two are read by `review::external_dns_docker`.
+    // These two are read by `validate::external_dns_docker`.
     "log-level",
     "shutdown-timeout",
     // A failed check never ends this server, so there is nothing to skip.
     "skip-preflight",
 ];
 
-/// The owner of whoever has not chosen one.
+/// The default owner ID of external-dns-docker.
 const DEFAULT_OWNER: &str = "external-dns-docker";
 
-/// Flags that mean nothing here, unless they have this value, and what to do instead.
+/// Flags that have no effect here: the name, the value that causes no warning, and what to do
+/// instead.
 const IGNORED_FLAGS: [(&str, &str, &str); 6] = [
     (
         "rfc2136-config-file",
@@ -94,16 +96,14 @@ const IGNORED_FLAGS: [(&str, &str, &str); 6] = [
     ),
 ];
 
-/// The variables of external-dns-docker.
+/// A view of the external-dns-docker environment variables that share a prefix.
 struct PrefixedEnv<'a> {
-    /// The environment.
     env: Env<'a>,
-    /// What those that are read begin with.
     prefix: String,
 }
 
-/// The publishers that the environment asks for, of the names of a `docker-cluster`, which
-/// may get its engine from there.
+/// Builds the publishers that the environment configures for a `docker-cluster` directive. Also
+/// sets the directive's Docker endpoint from the environment if it has none.
 pub(crate) fn from_environment(
     docker: &mut Located<DockerCluster>,
     env: Env<'_>,
@@ -187,7 +187,7 @@ pub(crate) fn from_environment(
     publishers
 }
 
-/// The publisher that variables ask for: `all` of them, and those of `one` server.
+/// Builds one publisher from the global variables (`all`) and those of its server (`one`).
 fn build_publisher(
     name: Option<&str>,
     all: &PrefixedEnv<'_>,
@@ -245,7 +245,7 @@ fn build_publisher(
     Ok(publish)
 }
 
-/// The key of a server.
+/// Reads the TSIG key of a server from its variables. Returns `None` if no key name is set.
 fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
     let Some(name) = one.text("tsig-key") else {
         return Ok(None);
@@ -284,22 +284,21 @@ fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
     }
 }
 
-// === impl Variables ===
-
 impl PrefixedEnv<'_> {
-    /// A variable that is set and not empty.
+    /// Returns the unquoted value of the variable for `flag`, or `None` if it is unset or empty.
     fn text(&self, flag: &str) -> Option<String> {
         let value = self.env.value(&self.name(flag))?;
         let value = portolan_text::unquoted(&value);
         (!value.is_empty()).then(|| value.to_owned())
     }
 
-    /// The name of the variable that stands for a flag.
+    /// Returns the name of the environment variable for `flag`.
     fn name(&self, flag: &str) -> String {
         format!("{}{}", self.prefix, upper_snake_case(flag))
     }
 
-    /// What the variables of each server begin with, and the name that it has among several.
+    /// Lists the configured servers, each with its zone label (`None` in the single-server form)
+    /// and its variable prefix.
     fn servers(&self) -> Vec<(Option<String>, String)> {
         let mut servers = Vec::new();
         let has = |flag: &str| self.text(&format!("{SERVER_FLAG_PREFIX}{flag}")).is_some();
@@ -328,8 +327,8 @@ impl PrefixedEnv<'_> {
         servers
     }
 
-    /// What is to be said of the variables that nothing reads. Without `servers` they may be
-    /// for another program, and only those are told that are nearly known.
+    /// Returns warnings about unknown variables. If `servers` is empty, the variables may be meant
+    /// for another program, so only likely typos are reported.
     fn unknown_variable_warnings(&self, servers: &[(Option<String>, String)]) -> Vec<String> {
         let flags = COMMON_FLAGS
             .into_iter()
@@ -361,7 +360,7 @@ impl PrefixedEnv<'_> {
         names.iter().filter_map(warning_for).collect()
     }
 
-    /// A time that has bounds.
+    /// Parses the variable for `flag` as a duration within `bounds`. Returns `None` if it is unset.
     fn duration(
         &self,
         flag: &str,
@@ -378,28 +377,27 @@ impl PrefixedEnv<'_> {
         time.map(Some).map_err(|error| self.invalid(flag, &error))
     }
 
-    /// What is to be said of a value that cannot be read. It may be a secret.
+    /// Formats the error for an invalid variable. The value is left out because it may be a secret.
     fn invalid(&self, flag: &str, why: &str) -> String {
         format!("invalid {} env var: {why}", self.name(flag))
     }
 
-    /// What is to be said of a variable that has to be set.
+    /// Formats the error for a required variable that is not set.
     fn missing(&self, flag: &str) -> String {
         format!("{} is not set", self.name(flag))
     }
 }
 
-/// The variable that stands for a flag.
+/// Returns the `EXTERNAL_DNS_` variable name for a flag.
 fn variable_name(flag: &str) -> String {
     format!("EXTERNAL_DNS_{}", upper_snake_case(flag))
 }
 
-/// A flag as variables have it.
 fn upper_snake_case(flag: &str) -> String {
     flag.to_ascii_uppercase().replace('-', "_")
 }
 
-/// A truth value as Go writes them.
+/// Parses a boolean like Go's `strconv.ParseBool`.
 fn parse_go_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
@@ -408,7 +406,7 @@ fn parse_go_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// An owner of that program as one of ours, which has fewer characters.
+/// Converts an external-dns-docker owner ID to our stricter character set and length.
 fn sanitize_owner(owner: &str) -> String {
     let owner = owner.to_ascii_lowercase();
     let owner = owner.chars().map(|c| match c {

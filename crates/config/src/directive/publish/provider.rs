@@ -1,4 +1,4 @@
-//! What differs between providers: addresses, defaults, and properties of their own.
+//! Provider-specific parts of `publish`: addresses, defaults and properties.
 
 use std::net::IpAddr;
 
@@ -20,13 +20,11 @@ use crate::words::ArgumentCursor;
 /// The port of DNS over TLS (RFC 9103 §7.3).
 const TLS_PORT: u16 = 853;
 
-/// Stands for the type in `txt_prefix`.
+/// The placeholder for the record type in `txt_prefix` and `txt_suffix`.
 const TYPE_PLACEHOLDER: &str = "%{record_type}";
 
-// === impl PublishProvider ===
-
 impl PublishProvider {
-    /// Its name.
+    /// Returns the provider's name as written in the configuration.
     pub fn name(self) -> &'static str {
         match self {
             Self::Rfc2136 => "rfc2136",
@@ -36,7 +34,6 @@ impl PublishProvider {
         }
     }
 
-    /// The provider of a name.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut all = [Self::Rfc2136, Self::Cloudflare, Self::Gandi, Self::Webhook].into_iter();
         all.find(|provider| provider.name() == text).ok_or_else(|| {
@@ -44,7 +41,7 @@ impl PublishProvider {
         })
     }
 
-    /// Gives a publisher this provider and its defaults.
+    /// Sets this provider and its defaults on a publisher.
     pub(super) fn apply_to(self, publish: &mut Publish) {
         publish.provider = self;
         publish.name = self.name().to_owned();
@@ -53,7 +50,8 @@ impl PublishProvider {
         }
     }
 
-    /// The usual variable of its token, if it is a public service.
+    /// Returns the conventional environment variable for the provider's API token, or `None` if it
+    /// uses no token.
     pub(super) fn token_variable(self) -> Option<&'static str> {
         match self {
             Self::Cloudflare => Some("CF_API_TOKEN"),
@@ -62,7 +60,7 @@ impl PublishProvider {
         }
     }
 
-    /// Refuses a property that only other providers have.
+    /// Rejects a property that only other providers support.
     pub(super) fn check_property(self, property: &str) -> Result<(), String> {
         let providers: &[Self] = match property {
             "key" | "key_file" | "no_axfr" | "tls" => &[Self::Rfc2136],
@@ -84,7 +82,8 @@ impl PublishProvider {
     }
 }
 
-/// Reads what stands behind the provider, once the properties are known.
+/// Parses the addresses that follow the provider name. Must run after the properties, because `tls`
+/// changes the default port.
 pub(super) fn read_addresses(
     words: &mut ArgumentCursor<'_>,
     publish: &mut Publish,
@@ -99,7 +98,7 @@ pub(super) fn read_addresses(
         PublishProvider::Gandi => "https://api.gandi.net/v5/livedns",
         PublishProvider::Webhook => "http://127.0.0.1:8888",
     };
-    // What was written is not repeated: it may have a password.
+    // The error does not quote the URL, which may contain a password.
     let url = parse_url(words.take().map_or(default_url, |token| &token.text));
     let url = url.ok_or_else(|| {
         words.error(format!(
@@ -118,7 +117,7 @@ pub(super) fn read_addresses(
     words.end()
 }
 
-/// Reads a property that concerns the provider, or the marks there.
+/// Parses a provider-specific property or one that configures ownership records.
 pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveScope<'_>,
@@ -164,7 +163,7 @@ pub(super) fn read_property(
     Ok(())
 }
 
-/// A URL of HTTP or HTTPS.
+/// Parses an HTTP or HTTPS URL. Returns `None` if it is invalid or contains a user or query.
 fn parse_url(text: &str) -> Option<PublishUrl> {
     let (is_encrypted, port, rest) = match text.split_once("://")? {
         ("https", rest) => (true, 443, rest),
@@ -183,7 +182,7 @@ fn parse_url(text: &str) -> Option<PublishUrl> {
     })
 }
 
-/// What says that a record is ours.
+/// Parses the value of `ownership` and checks that the provider supports it.
 fn parse_ownership(text: &str, provider: PublishProvider) -> Result<PublishOwnership, String> {
     provider.check_property(&format!("ownership {text}"))?;
     match text {
@@ -194,7 +193,8 @@ fn parse_ownership(text: &str, provider: PublishProvider) -> Result<PublishOwner
     }
 }
 
-/// The label of a prefix. With the type in a label of its own, a mark tells whose it is.
+/// Parses `txt_prefix`. The record type must be in a label of its own, so that an ownership
+/// record's name identifies the record that it belongs to.
 fn parse_txt_prefix(text: &str) -> Result<String, String> {
     let is_good = |it: &&str| {
         it.contains(TYPE_PLACEHOLDER) && parse_label(&it.replace(TYPE_PLACEHOLDER, "cname")).is_ok()
@@ -208,7 +208,8 @@ fn parse_txt_prefix(text: &str) -> Result<String, String> {
     })
 }
 
-/// A suffix. The sign before the type keeps `appaaa` with `a` apart from `app` with `aaaa`.
+/// Parses `txt_suffix`. A separator is required before the type, to distinguish `appaaa` with `a`
+/// from `app` with `aaaa`.
 fn parse_txt_suffix(text: &str) -> Result<String, String> {
     let has_type = text
         .split_once(TYPE_PLACEHOLDER)
@@ -223,7 +224,7 @@ fn parse_txt_suffix(text: &str) -> Result<String, String> {
     }
 }
 
-/// A word that fits into a name and into a URL.
+/// Parses a value that must be safe both as a DNS label and in a URL.
 fn parse_label(text: &str) -> Result<String, String> {
     let is_plain = |octet: u8| matches!(octet, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     match (1..=63).contains(&text.len()) && text.bytes().all(is_plain) {

@@ -1,4 +1,4 @@
-//! A publisher as the configuration has it.
+//! The configuration types of a publisher.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -12,98 +12,104 @@ use super::secret::AdoptKey;
 use super::secret::PublishKey;
 use super::secret::PublishToken;
 
-/// Names for other servers.
+/// The settings of one `publish` directive, which writes local names to an external DNS provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Publish {
-    /// What it is called. Default as its provider.
+    /// The publisher's name. Defaults to the provider's name.
     pub name: String,
-    /// What it speaks.
+    /// The protocol or API used to update records.
     pub provider: PublishProvider,
-    /// Where the API is, unless the provider is `rfc2136`.
+    /// The base URL of the provider's API. `None` for `rfc2136`.
     pub url: Option<PublishUrl>,
-    /// Who we are at Cloudflare or Gandi.
+    /// The API token for Cloudflare or Gandi.
     pub token: Option<PublishToken>,
-    /// Cloudflare's ids of zones. Default those that it tells.
+    /// Explicit Cloudflare zone IDs. By default they are looked up through the API.
     pub zone_ids: Vec<(Name, String)>,
-    /// The names that Cloudflare proxies. Default none.
+    /// The names that Cloudflare should proxy. Empty by default.
     pub proxied: Vec<PublishDomain>,
-    /// What stands in the comments of Cloudflare's records. Default nothing.
+    /// Text for the comments of Cloudflare records. Empty by default.
     pub comment: String,
-    /// The organization at Gandi. Default that of the token.
+    /// The Gandi organization ID. Defaults to the token's organization.
     pub sharing_id: Option<String>,
-    /// What says that a record is ours. Default its comment at Cloudflare, else a TXT record.
+    /// The way records are marked as ours. Defaults to a comment for Cloudflare and a TXT record
+    /// otherwise.
     pub ownership: PublishOwnership,
-    /// The first label of marks, in which `%{record_type}` stands for the type.
+    /// The first label of an ownership record's name, where `%{record_type}` is replaced by the
+    /// record type.
     pub txt_label: String,
-    /// What ends the first label of marks instead. Default nothing.
+    /// A suffix for the first label of an ownership record's name, used instead of `txt_label` if
+    /// set.
     pub txt_suffix: Option<String>,
-    /// Stands for `*` in the names of marks.
+    /// The label that replaces `*` in the names of ownership records.
     pub txt_wildcard: String,
-    /// Whether the servers are spoken to over TLS. Default no.
+    /// Whether to connect to the `rfc2136` servers over TLS. Off by default.
     pub tls: bool,
-    /// The authorities that are trusted then. Default those of the system.
+    /// The CA file used to verify the servers' TLS certificates. Defaults to the system roots.
     pub authorities: Option<PathBuf>,
-    /// The servers of `rfc2136`: the next one is asked if one cannot be reached.
+    /// The `rfc2136` servers in failover order.
     pub servers: Vec<PublishServer>,
-    /// Who we are in the zones.
+    /// The owner ID that marks this publisher's records in the zones.
     pub owner: String,
-    /// The zones; none for all that the provider has.
+    /// The zones to update. If empty, all of the provider's zones are used.
     pub zones: Vec<Name>,
-    /// What messages are signed with. Default nothing.
+    /// The TSIG key that signs messages. `None` sends them unsigned.
     pub key: Option<PublishKey>,
-    /// Which changes are made. Default all.
+    /// The kinds of change that the publisher may make. All by default.
     pub policy: PublishPolicy,
-    /// Whether names are published that no label asks for. Default no.
+    /// Whether to publish names even if no label requests it. Off by default.
     pub all_names: bool,
-    /// The names that it is for. Default all.
+    /// The domains to publish. If empty, names are not restricted by domain.
     pub domains: Vec<PublishDomain>,
-    /// Names that it is not for.
+    /// The domains that are never published.
     pub excluded: Vec<PublishDomain>,
-    /// What names have to match.
+    /// A regular expression that names must match to be published.
     pub pattern: Option<String>,
-    /// What they must not match.
+    /// A regular expression that excludes matching names from publishing.
     pub excluded_pattern: Option<String>,
-    /// The types that are published. Default A, AAAA and CNAME.
+    /// The record types to publish. Defaults to A, AAAA and CNAME.
     pub types: Vec<Rtype>,
-    /// The addresses that others are told. Default public ones at Cloudflare and Gandi, else all.
+    /// The networks whose addresses may be published. Defaults to public addresses for Cloudflare
+    /// and Gandi, and to all otherwise.
     pub networks: Vec<PublishNetwork>,
-    /// Addresses that they are not.
+    /// The networks whose addresses are never published.
     pub excluded_networks: Vec<PublishNetwork>,
-    /// What is published in the place of the others. Default nothing.
+    /// The replacement for addresses that may not be published. None by default.
     pub target: Option<PublishTarget>,
-    /// TTL of what has none, in seconds. Default 300.
+    /// The TTL in seconds for records that do not set their own. Defaults to 300.
     pub ttl: u32,
-    /// The least TTL. Default 0.
+    /// The minimum TTL in seconds. Defaults to 0.
     pub min_ttl: u32,
-    /// How long a name stays that nobody wants any more. Default 5 minutes.
+    /// The time for which a name stays published after it is last desired. Defaults to 5 minutes.
     pub linger: Duration,
-    /// How much may be deleted at a time. Default half.
+    /// The limit on deletions in one sync. Defaults to 50%.
     pub max_delete: PublishDeleteLimit,
-    /// How often zones are looked at. Default 1 minute.
+    /// The time between periodic checks of the zones. Defaults to 1 minute.
     pub interval: Duration,
-    /// How long wishes have to stay the same. Default 1 s.
+    /// The time for which the desired records must be unchanged before a sync starts. Defaults to 1
+    /// s.
     pub debounce: Duration,
-    /// The longest wait after a first failure, and of all. Default 5 s and 5 minutes.
+    /// The maximum retry delay after the first failure, and the overall maximum. Defaults to 5 s
+    /// and 5 minutes.
     pub backoff: (Duration, Duration),
-    /// How long an answer may take. Default 10 s.
+    /// The timeout for a response from the provider. Defaults to 10 s.
     pub timeout: Duration,
-    /// Whether it only logs what it would do. Default no.
+    /// Whether to log changes instead of making them. Off by default.
     pub dry_run: bool,
-    /// Whether the servers hand over no zones. Default no.
+    /// Whether to avoid zone transfers, for servers that refuse them. Off by default.
     pub no_axfr: bool,
-    /// Whose records are taken over.
+    /// The owners from other tools whose records this publisher takes over.
     pub adopt: Vec<PublishAdopt>,
-    /// What their marks may be encrypted with.
+    /// The key that decrypts encrypted external-dns ownership records.
     pub adopt_key: Option<AdoptKey>,
-    /// The port where external-dns-docker tells how it is. Default none; from its
-    /// environment.
+    /// The port of the health endpoint that is compatible with external-dns-docker. Only set from
+    /// that program's environment variables.
     pub health_port: Option<u16>,
 }
 
-/// What a publisher speaks.
+/// The protocol or API through which a publisher updates records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishProvider {
-    /// Dynamic updates.
+    /// DNS dynamic updates (RFC 2136).
     Rfc2136,
     /// Cloudflare's API.
     Cloudflare,
@@ -113,100 +119,100 @@ pub enum PublishProvider {
     Webhook,
 }
 
-/// Where an API is.
+/// The base URL of a provider's HTTP API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishUrl {
-    /// Whether it is HTTPS.
+    /// Whether the scheme is HTTPS.
     pub is_encrypted: bool,
-    /// The server.
+    /// The host and port.
     pub server: PublishServer,
     /// The path, without a final slash.
     pub path: String,
 }
 
-/// What says that a record is ours.
+/// The way a publisher marks the records that it owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishOwnership {
-    /// A TXT record.
+    /// A separate TXT ownership record.
     Txt,
-    /// Its comment.
+    /// The record's comment (Cloudflare only).
     Comment,
-    /// Only the memory of the process.
+    /// No marker: ownership is tracked only in the memory of the process.
     None,
 }
 
-/// A server.
+/// The host and port of a server that a publisher connects to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishServer {
-    /// An address, or a name that has some.
+    /// An IP address or host name.
     pub host: String,
-    /// Its port.
+    /// The port number.
     pub port: u16,
 }
 
-/// Which changes are made.
+/// The kinds of change that a publisher may make.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PublishPolicy {
-    /// All.
+    /// Create, update and delete records.
     #[default]
     Sync,
-    /// No name is deleted.
+    /// Create and update records, but never delete a name.
     UpsertOnly,
-    /// What is there stays as it is.
+    /// Create records, but never change existing ones.
     CreateOnly,
 }
 
-/// Some names.
+/// A domain filter that selects a name and its subdomains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishDomain {
-    /// This name and those below it.
+    /// The root of the selected subtree.
     pub name: Name,
-    /// Whether the name itself is not meant.
+    /// Whether only subdomains match, excluding `name` itself.
     pub is_below: bool,
 }
 
-/// Some addresses.
+/// An address filter for `networks` and `exclude_networks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishNetwork {
-    /// All that another host may use.
+    /// Any address that another host can use.
     Any,
-    /// Those that are reached from everywhere.
+    /// Globally routable addresses.
     Public,
-    /// Those of a network.
+    /// The addresses in one network.
     Net(IpNet),
 }
 
-/// What is published in the place of addresses that others are not told.
+/// The replacement for addresses that a publisher's network filters exclude.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PublishTarget {
-    /// These addresses.
+    /// A fixed list of addresses.
     Addresses(Vec<IpAddr>),
-    /// The public address, perhaps beside others.
+    /// The host's detected public address, possibly together with other addresses.
     Public(Vec<portolan_target::AddressTarget>),
-    /// An alias of this name.
+    /// A CNAME to this name.
     Alias(Name),
 }
 
-/// How much may be deleted at a time.
+/// The limit on how many RRsets a publisher may delete in one sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublishDeleteLimit {
-    /// So many percent.
+    /// A percentage of the publisher's RRsets.
     Share(u8),
-    /// So many RRsets.
+    /// An absolute number of RRsets.
     Count(usize),
 }
 
-/// Whose records are taken over.
+/// An owner from another tool whose records a publisher takes over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PublishAdopt {
-    /// Those of external-dns.
+    /// Records owned by external-dns.
     ExternalDns {
-        /// The owner.
+        /// The external-dns owner ID.
         owner: String,
-        /// What stands before the names of its marks, behind the first label, and in the
-        /// place of `*`.
+        /// The prefix, suffix and wildcard replacement that external-dns uses in the names of its
+        /// ownership records.
         affixes: [String; 3],
     },
-    /// Those that external-dns-docker has of an owner.
+    /// Records that external-dns-docker published under this owner ID.
     ExternalDnsDocker(String),
 }

@@ -1,4 +1,4 @@
-//! Secrets of `publish`, which no message and no log may show.
+//! Secrets of `publish`, which must never appear in errors or logs.
 
 use std::fmt;
 use std::path::Path;
@@ -16,45 +16,40 @@ use crate::token::RawDirective;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// What messages are signed with.
+/// The TSIG key with which a publisher signs its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublishKey {
-    /// The key, as it was read.
+    /// The key as of the time the configuration was loaded.
     pub key: TsigKey,
-    /// The file that has its secret, if one has.
+    /// The file that contains the secret, or `None` if it came from an environment variable.
     pub file: Option<PathBuf>,
 }
 
-/// A key as `key` names it, without its secret.
+/// The name and algorithm of a TSIG key, without its secret.
 pub(super) struct KeyIdentity {
-    /// Its name.
     pub(super) name: Name,
-    /// Its algorithm.
     pub(super) algorithm: TsigAlgorithm,
 }
 
-/// What external-dns encrypts its marks with. Not shown.
+/// The AES key with which external-dns encrypts its ownership records. Redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct AdoptKey(Vec<u8>);
 
-/// Who we are at Cloudflare or Gandi. Not shown.
+/// An API token for Cloudflare or Gandi. Redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct PublishToken {
-    /// The token, as it was read.
     secret: String,
-    /// The file that has it, if one has.
+    /// The file that contains the token, or `None` if it came from an environment variable.
     file: Option<PathBuf>,
 }
 
-// === impl PublishToken ===
-
 impl PublishToken {
-    /// The token, as it was read.
+    /// Returns the token as of the time the configuration was loaded.
     pub fn secret(&self) -> &str {
         &self.secret
     }
 
-    /// The token as its file has it now; `None` if it cannot be read.
+    /// Rereads the token from its file. Returns `None` if there is no file or no valid token in it.
     pub fn read_again(&self) -> Option<String> {
         bare_token(&key_file::read_text(self.file.as_deref()?).ok()?)
     }
@@ -66,10 +61,8 @@ impl fmt::Debug for PublishToken {
     }
 }
 
-// === impl AdoptKey ===
-
 impl AdoptKey {
-    /// Reads a file.
+    /// Reads the key from a file, which must contain 32 bytes, raw or in base64.
     pub(super) fn read(path: &Path) -> Result<Self, String> {
         let text = key_file::read_text(path);
         let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
@@ -86,7 +79,7 @@ impl AdoptKey {
         }
     }
 
-    /// The octets of the file, without white space around them.
+    /// Returns the contents of the key file without surrounding whitespace.
     pub fn octets(&self) -> &[u8] {
         &self.0
     }
@@ -98,10 +91,8 @@ impl fmt::Debug for AdoptKey {
     }
 }
 
-// === impl PublishKey ===
-
 impl PublishKey {
-    /// The key as its file has it now; `None` if it cannot be read.
+    /// Rereads the key from its file. Returns `None` if there is no file or no valid key in it.
     pub fn read_again(&self) -> Option<TsigKey> {
         let named = KeyIdentity {
             name: self.key.name().clone(),
@@ -128,7 +119,8 @@ pub(super) fn read_key_identity(
     })
 }
 
-/// The key of a publisher: its secret is in a file or in a variable.
+/// Loads a publisher's TSIG key from a file or an environment variable. Warns and returns `None` if
+/// no key is configured.
 pub(super) fn publisher_key(
     scope: &mut DirectiveScope<'_>,
     directive: &RawDirective,
@@ -177,7 +169,8 @@ pub(super) fn publisher_key(
     }))
 }
 
-/// The token of a publisher: in a file, in its own variable, or in the provider's `usual` one.
+/// Loads a publisher's API token from a file, from the publisher's own environment variable, or
+/// from `provider_variable`, in that order.
 pub(super) fn publisher_token(
     scope: &mut DirectiveScope<'_>,
     directive: &RawDirective,
@@ -215,22 +208,22 @@ pub(super) fn publisher_token(
     Ok(PublishToken { secret, file })
 }
 
-/// A token without the white space around it.
+/// Trims a token. Returns `None` unless the result is a single word of printable ASCII.
 fn bare_token(text: &str) -> Option<String> {
     let text = text.trim();
     let is_word = !text.is_empty() && text.bytes().all(|octet| octet.is_ascii_graphic());
     is_word.then(|| text.to_owned())
 }
 
-/// The variable that may have the secret of a publisher.
+/// Returns the name of the environment variable for a publisher's secret.
 fn secret_variable_name(publisher: &str) -> String {
     let name = publisher.to_ascii_uppercase();
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     format!("PORTOLAN_{name}_SECRET")
 }
 
-/// The key of a file: a secret in base 64 whose name stands elsewhere, or a key as
-/// `tsig-keygen` prints it. The error has nothing of a secret.
+/// Reads a TSIG key from a file that contains either a bare base64 secret, which needs `named`, or
+/// `tsig-keygen` output. Errors never include the secret.
 pub(super) fn read_key_file(path: &Path, named: Option<KeyIdentity>) -> Result<TsigKey, String> {
     let file_name = path.display();
     let text = key_file::read_text(path).map_err(|error| format!("{file_name}: {error}"))?;
@@ -252,7 +245,7 @@ pub(super) fn read_key_file(path: &Path, named: Option<KeyIdentity>) -> Result<T
     key.ok_or_else(|| format!("{file_name} has no key {}", named.name))
 }
 
-/// Warns of a file that everybody on this host can read.
+/// Warns if a secret file is world-readable.
 fn warn_if_world_readable(scope: &mut DirectiveScope<'_>, token: &Token, path: &Path) {
     use std::os::unix::fs::PermissionsExt as _;
     let mode = std::fs::metadata(path).map(|file| file.permissions().mode());

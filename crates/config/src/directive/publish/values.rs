@@ -1,4 +1,4 @@
-//! The values of properties, wherever they are written.
+//! Parsers for `publish` property values, shared by the Corefile and environment variables.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -17,29 +17,23 @@ use super::PublishTarget;
 use crate::address::split_host_port;
 use crate::foreign_syntax::hostname;
 
-/// The shortest and the longest that a time may be.
+/// The inclusive minimum and maximum of a duration, in seconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DurationBounds(u64, u64);
 
-/// Bounds of `interval`, in seconds.
 pub(super) const INTERVAL_BOUNDS: DurationBounds = DurationBounds(10, 86_400);
 
-/// Bounds of `debounce`.
 pub(super) const DEBOUNCE_BOUNDS: DurationBounds = DurationBounds(0, 60);
 
-/// Bounds of `timeout`.
 pub(super) const TIMEOUT_BOUNDS: DurationBounds = DurationBounds(1, 60);
 
-/// Bounds of `backoff`.
 pub(super) const BACKOFF_BOUNDS: DurationBounds = DurationBounds(1, 86_400);
 
-/// The longest name of an owner.
+/// The maximum length in bytes of an owner ID or publisher name.
 const MAX_IDENTIFIER_LEN: usize = 40;
 
-// === impl Bounds ===
-
 impl DurationBounds {
-    /// Checks a time.
+    /// Returns `time` if it is within the bounds, or an error message that names `what`.
     pub(super) fn check(self, what: &str, time: Duration) -> Result<Duration, String> {
         let Self(min, max) = self;
         let is_within = (Duration::from_secs(min)..=Duration::from_secs(max)).contains(&time);
@@ -50,7 +44,7 @@ impl DurationBounds {
     }
 }
 
-/// A server, with a port or without.
+/// Parses an address or host name with an optional port.
 pub(super) fn parse_server(text: &str, default_port: u16) -> Result<PublishServer, String> {
     let wrong = || {
         format!(
@@ -72,7 +66,7 @@ pub(super) fn parse_server(text: &str, default_port: u16) -> Result<PublishServe
         .ok_or_else(wrong)
 }
 
-/// Who we are in a zone.
+/// Parses an owner ID. `default` is rejected because it is not unique.
 pub(super) fn parse_owner(text: &str) -> Result<String, String> {
     if text == "default" {
         return Err(
@@ -84,12 +78,11 @@ pub(super) fn parse_owner(text: &str) -> Result<String, String> {
     parse_identifier("owner", text)
 }
 
-/// The name of a publisher.
 pub(super) fn parse_publisher_name(text: &str) -> Result<String, String> {
     parse_identifier("name", text)
 }
 
-/// A word that is a part of marks, metrics and labels.
+/// Parses an identifier that is safe to use in ownership records, metrics and labels.
 fn parse_identifier(what: &str, text: &str) -> Result<String, String> {
     let is_fine =
         |octet: u8| octet.is_ascii_lowercase() || octet.is_ascii_digit() || b"._-".contains(&octet);
@@ -101,7 +94,6 @@ fn parse_identifier(what: &str, text: &str) -> Result<String, String> {
     ))
 }
 
-/// Which changes are made.
 pub(super) fn parse_policy(text: &str) -> Result<PublishPolicy, String> {
     match text {
         "sync" => Ok(PublishPolicy::Sync),
@@ -113,7 +105,7 @@ pub(super) fn parse_policy(text: &str) -> Result<PublishPolicy, String> {
     }
 }
 
-/// Whether all names are published.
+/// Parses the value of `names`: `true` for `all`, `false` for `labelled`.
 pub(super) fn parse_names(text: &str) -> Result<bool, String> {
     match text {
         "labelled" => Ok(false),
@@ -122,7 +114,7 @@ pub(super) fn parse_names(text: &str) -> Result<bool, String> {
     }
 }
 
-/// A domain; with a dot before it, those below it.
+/// Parses a domain filter. A leading dot selects only subdomains.
 pub(super) fn parse_domain(text: &str) -> Result<PublishDomain, String> {
     let below = text.strip_prefix('.').filter(|below| !below.is_empty());
     let name = Name::from_ascii_or_idn(below.unwrap_or(text));
@@ -133,10 +125,8 @@ pub(super) fn parse_domain(text: &str) -> Result<PublishDomain, String> {
     })
 }
 
-/// The types that are published by default.
 pub(super) const DEFAULT_TYPES: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
 
-/// A type that is published.
 pub(super) fn publishable_type(text: &str) -> Result<Rtype, String> {
     let rtype = text.parse::<Rtype>().ok();
     let known = rtype.filter(|rtype| DEFAULT_TYPES.contains(rtype) || *rtype == Rtype::PTR);
@@ -147,7 +137,6 @@ pub(super) fn publishable_type(text: &str) -> Result<Rtype, String> {
     })
 }
 
-/// Some addresses.
 pub(super) fn parse_network(text: &str) -> Result<PublishNetwork, String> {
     match text {
         "any" => Ok(PublishNetwork::Any),
@@ -158,7 +147,7 @@ pub(super) fn parse_network(text: &str) -> Result<PublishNetwork, String> {
     }
 }
 
-/// What is published in the place of addresses that others are not told.
+/// Parses the arguments of `target`: a list of addresses or one CNAME target.
 pub(super) fn parse_target(texts: &[&str]) -> Result<PublishTarget, String> {
     let addresses: Result<Vec<IpAddr>, _> = texts.iter().map(|text| text.parse()).collect();
     match (addresses, texts) {
@@ -173,7 +162,7 @@ pub(super) fn parse_target(texts: &[&str]) -> Result<PublishTarget, String> {
     }
 }
 
-/// How much may be deleted at a time.
+/// Parses the value of `max_delete`: a percentage or a count.
 pub(super) fn delete_limit(text: &str) -> Result<PublishDeleteLimit, String> {
     let limit = match text.strip_suffix('%') {
         Some(share) => {
@@ -187,7 +176,6 @@ pub(super) fn delete_limit(text: &str) -> Result<PublishDeleteLimit, String> {
     })
 }
 
-/// Whose records are taken over.
 pub(super) fn parse_adopt(texts: &[&str]) -> Result<PublishAdopt, String> {
     match texts {
         ["external-dns-docker", owner] => Ok(PublishAdopt::ExternalDnsDocker((*owner).to_owned())),

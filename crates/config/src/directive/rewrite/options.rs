@@ -1,4 +1,4 @@
-//! `rewrite edns0`: options of the queries to upstreams.
+//! `rewrite edns0`: modifies the EDNS options of queries sent to upstreams.
 
 use portolan_proto::OPTION_NSID;
 use portolan_proto::OPTION_SUBNET;
@@ -7,57 +7,57 @@ use crate::diagnostic::ConfigError;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
 
-/// Puts an EDNS option into the query, or takes it out.
+/// A rule that adds an EDNS option to a query, replaces it or removes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EdnsOptionRule {
-    /// Code of the option.
+    /// The EDNS option code.
     pub code: u16,
-    /// What is done.
+    /// The operation to perform on the option.
     pub action: OptionAction,
-    /// What it says; nothing where it is taken out.
+    /// The option's payload. Empty for `unset`.
     pub data: OptionData,
 }
 
-/// What is done with an option.
+/// The operation that a `rewrite edns0` rule performs on an option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionAction {
-    /// It takes the place of one that is there, or is added.
+    /// Replaces the option if present, and adds it otherwise.
     Set,
-    /// It is added where none is there.
+    /// Adds the option if it is not present.
     Append,
-    /// It takes the place of one that is there.
+    /// Replaces the option only if it is present.
     Replace,
-    /// One that is there is taken out.
+    /// Removes the option.
     Unset,
 }
 
-/// What an option says.
+/// The payload of an EDNS option set by `rewrite edns0`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OptionData {
-    /// These octets.
+    /// Fixed bytes.
     Octets(Vec<u8>),
-    /// What is known of the query.
+    /// A value taken from the query.
     Variable(OptionVariable),
-    /// The subnet of the client: so many bits of an IPv4 address, and of an IPv6 one.
+    /// The client subnet, with the prefix lengths for IPv4 and IPv6.
     Subnet(u8, u8),
 }
 
-/// What an option may say about a query.
+/// A property of the query that can be sent as the payload of an EDNS option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OptionVariable {
-    /// The name asked for.
+    /// The query name.
     Qname,
-    /// The type asked for.
+    /// The query type.
     Qtype,
     /// The address of the client.
     ClientIp,
-    /// Its port.
+    /// The client's port.
     ClientPort,
-    /// How the query came.
+    /// The transport protocol of the query.
     Protocol,
-    /// The address that it was sent to.
+    /// The local address that received the query.
     ServerIp,
-    /// Its port.
+    /// The local port that received the query.
     ServerPort,
 }
 
@@ -99,8 +99,8 @@ pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<EdnsOptionRule, Con
             return Err(words.error(message));
         }
     };
-    // CoreDNS passes the options of responses on, unless it is told to put them back.
-    // Here they end anyway.
+    // CoreDNS forwards the options of a response unless `revert` is given. We never forward them,
+    // so the keyword has no effect.
     if words.peek().is_some_and(|word| word.text == "revert") {
         words.take();
     }
@@ -120,7 +120,7 @@ fn read_code(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
     })
 }
 
-/// Reads what an option says: octets behind `0x`, a variable in braces, or text.
+/// Parses an option payload: hex bytes after `0x`, a variable in braces, or literal text.
 fn read_data(words: &mut ArgumentCursor<'_>) -> Result<OptionData, ConfigError> {
     let token = words.expect()?;
     let text = token.text.as_str();
@@ -139,7 +139,6 @@ fn read_data(words: &mut ArgumentCursor<'_>) -> Result<OptionData, ConfigError> 
     }
 }
 
-/// The variable with a name.
 fn parse_variable(
     words: &ArgumentCursor<'_>,
     token: &Token,
@@ -163,7 +162,6 @@ fn parse_variable(
     })
 }
 
-/// The octets that hexadecimal digits stand for.
 fn decode_hex(digits: &str) -> Option<Vec<u8>> {
     if !digits.len().is_multiple_of(2) {
         return None;
@@ -175,7 +173,7 @@ fn decode_hex(digits: &str) -> Option<Vec<u8>> {
     octets.map(|octet| u8::try_from(octet).ok()).collect()
 }
 
-/// Reads how many bits of an address are told.
+/// Parses a subnet prefix length from 0 to `max`.
 fn read_bits(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
     let token = words.expect()?;
     let bits = portolan_gotemplate::parse_integer(&token.text);

@@ -1,4 +1,4 @@
-//! Files of keys as `tsig-keygen` and `rndc-confgen` write them, in the words of BIND.
+//! Parser for key files in BIND syntax, as written by `tsig-keygen` and `rndc-confgen`.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -10,17 +10,17 @@ use portolan_tsig::TsigKey;
 use super::decode_secret;
 use super::parse_key_name;
 
-/// A word of a file, or a sign, and its line.
+/// A token of a key file, preceded by its line number.
 type KeyFileToken = (u32, String);
 
-/// Reads the keys of a file. The error has the file, and nothing of a secret.
+/// Reads the keys in a file. Errors name the file and never include a secret.
 pub(super) fn read(path: &Path) -> Result<Vec<TsigKey>, String> {
     let file_name = path.display();
     let text = read_text(path).map_err(|error| format!("{file_name}: {error}"))?;
     keys(&text).map_err(|(line, error)| format!("{file_name}:{line}: {error}"))
 }
 
-/// Reads a text that is not too long.
+/// Reads a file of at most `MAX_FILE_SIZE` bytes as text.
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     let octets = file::read(path, MAX_FILE_SIZE).map_err(|error| match error.kind() {
         ErrorKind::FileTooLarge => format!("larger than {MAX_FILE_SIZE} bytes"),
@@ -30,7 +30,7 @@ pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     String::from_utf8(portolan_text::decode(octets)).map_err(|_| "not UTF-8".to_owned())
 }
 
-/// The keys of a text; the error has its line.
+/// Parses the keys in the text of a key file. An error includes its line number.
 pub(crate) fn keys(text: &str) -> Result<Vec<TsigKey>, (u32, String)> {
     let mut words = tokens(text).into_iter();
     let mut keys = Vec::new();
@@ -73,7 +73,7 @@ pub(crate) fn keys(text: &str) -> Result<Vec<TsigKey>, (u32, String)> {
     Ok(keys)
 }
 
-/// The words and signs of a text, without its comments and quotes.
+/// Splits text into words and punctuation, dropping comments and quotes.
 fn tokens(text: &str) -> Vec<KeyFileToken> {
     let mut words = Vec::new();
     let mut rest = text;
@@ -108,10 +108,10 @@ fn tokens(text: &str) -> Vec<KeyFileToken> {
     words
 }
 
-/// What a file of keys looks like.
+/// The syntax hint appended to errors.
 const SYNTAX_HINT: &str = "write 'key \"NAME\" { algorithm hmac-sha256; secret \"SECRET\"; };'";
 
-/// Longest file that is read.
+/// The maximum size of a key file in bytes.
 const MAX_FILE_SIZE: u64 = 1 << 20;
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! The zones of a block as they are put together: those of its directives, with the names
-//! of its local stages, in versions. Knows the time only as it is told.
+//! Assembles a block's zones: merges the zones of its directives with its local names, and
+//! publishes the result as numbered versions. The caller supplies the time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -23,66 +23,61 @@ use super::signing::SignerFactory;
 use super::zone_set::ZoneCoverage;
 use super::{DirectiveZones, SerialSource};
 
-/// The zones of a block.
+/// The state machine that merges, signs and versions the zones of one server block.
 pub(super) struct ZoneAssembler {
-    /// The zones of each directive. The first that has a zone counts.
+    /// The zones of each directive. If several provide the same zone, the first one wins.
     directive_zones: Vec<DirectiveZones>,
-    /// The names of its local stages.
+    /// The block's local names.
     names: LocalNameTracker,
-    /// The zones by apex.
+    /// The loaded zones, by apex.
     zones: BTreeMap<Name, AssembledZone>,
-    /// Their serials, which outlast a configuration.
+    /// The zones' serials, which survive a reload.
     serials: BlockSerials,
-    /// How far the sources of its local stages have come.
+    /// The loading progress of the block's name sources.
     startup: StartupProgress,
-    /// Whether secondaries are still being asked for their serials.
+    /// Whether the first version is still waiting for the secondaries to report their serials.
     awaits_secondaries: bool,
-    /// Other members of its cluster, which number the zones alike.
+    /// The exchange of zone versions with other cluster members, which keeps their serials in step.
     versions: Option<ZoneVersionExchange>,
-    /// Where they are served.
+    /// The handle through which the zones are served.
     served: ServedZones,
-    /// Where their figures go.
     families: ZoneMetrics,
-    /// What signs them, if any is signed here.
+    /// The factory for zone signers, if the block signs zones.
     signers: Option<SignerFactory>,
-    /// What queries see.
+    /// The zones as queries currently see them.
     current: ZoneMap,
-    /// When the next version may come.
+    /// The earliest time for the next version.
     next_version_at: Option<Instant>,
     /// The local names that the zones hide.
     hidden: HiddenNames,
 }
 
-/// A zone with the names of other stages.
+/// A zone merged with the block's local names, with its signing state.
 struct AssembledZone {
-    /// The zone as its directive has it.
+    /// The zone as its directive provides it.
     base: Arc<Zone>,
-    /// The zone with them.
+    /// The zone with the local names merged in.
     merged: MergedZone,
-    /// What signs it, if it is signed here.
+    /// The zone's signer, if this server signs it.
     signer: Option<Arc<Signer>>,
-    /// The zone with keys and NSEC chain, as it was served last.
+    /// The zone with its keys and NSEC chain, as last served.
     chained: Option<ChainedZone>,
-    /// Where it and its serials come from.
+    /// The source of the zone and of its serials.
     origin: ZoneProvenance,
-    /// Whether it differs from its last version.
+    /// Whether the zone differs from its last published version.
     has_changed: bool,
-    /// Its figures.
     gauges: ZoneGauges,
 }
 
-/// What an update leads to.
+/// The result of `ZoneAssembler::update`.
 pub(super) struct ZoneUpdateResult {
-    /// When the next version is due, if there has to be one.
+    /// The time at which the next version is due, if a change is pending.
     pub(super) due: Option<Instant>,
-    /// What is served no more, to be freed when no query has it.
+    /// The replaced zones, to be freed once no query uses them.
     pub(super) replaced: Vec<Arc<ZoneMap>>,
 }
 
-// === impl Assembly ===
-
 impl ZoneAssembler {
-    /// Serves nothing yet.
     pub(super) fn new(
         mut directive_zones: Vec<DirectiveZones>,
         names: LocalNameTracker,
@@ -112,8 +107,8 @@ impl ZoneAssembler {
         }
     }
 
-    /// After a start, holds back the first version of zones that are numbered here until
-    /// [`end_asking`](Self::end_asking).
+    /// On first start, holds back the first version of locally numbered zones until
+    /// `end_secondary_wait` is called.
     pub(super) fn begin_secondary_wait(&mut self) {
         self.awaits_secondaries = self.serials.is_unused();
     }
@@ -123,7 +118,7 @@ impl ZoneAssembler {
         self.awaits_secondaries = false;
     }
 
-    /// Returns the zones `within` some others for which a secondary has not told its serial yet.
+    /// Returns the zones covered by `within` for which `server` has not reported its serial yet.
     pub(super) fn unanswered(&self, within: &ZoneCoverage, server: SocketAddr) -> Vec<Name> {
         let apexes = self.current.iter().map(|(apex, _)| apex);
         let apexes = apexes.filter(|apex| within.covers(apex));
@@ -131,7 +126,8 @@ impl ZoneAssembler {
         open.cloned().collect()
     }
 
-    /// Takes the answer of a secondary, and returns whether the zone needs a new version for it.
+    /// Records a secondary's answer, and returns whether the zone needs a new version to get ahead
+    /// of it.
     pub(super) fn secondary_answered(
         &mut self,
         server: SocketAddr,
@@ -145,34 +141,33 @@ impl ZoneAssembler {
         is_ahead
     }
 
-    /// Gives a new version to the zones whose serial is to catch up with the clock.
+    /// Schedules a new version for the zones whose serial should catch up with the clock.
     pub(super) fn catch_up(&mut self) {
         for (apex, zone) in &mut self.zones {
             zone.has_changed |= self.serials.catch_up(apex);
         }
     }
 
-    /// Returns when the block was first served, which may have been before a reload.
+    /// Returns the time at which the block was first served, which may have been before a reload.
     pub(super) fn started(&self) -> Instant {
         self.serials.started()
     }
 
-    /// Returns the versions that are published.
+    /// Returns a receiver for the published versions.
     pub(super) fn published(&self) -> watch::Receiver<Arc<ZoneMap>> {
         self.served.versions()
     }
 
-    /// Other members of the cluster, which are heard.
+    /// Returns the exchange of zone versions with other cluster members, if the block is clustered.
     pub(super) fn versions(&self) -> Option<&ZoneVersionExchange> {
         self.versions.as_ref()
     }
 
-    /// What signs the zones.
     pub(super) fn signers(&self) -> Option<&SignerFactory> {
         self.signers.as_ref()
     }
 
-    /// Another member has a version of a zone.
+    /// Handles a zone version announced by another cluster member.
     pub(super) fn on_member_version(
         &mut self,
         member: &Arc<str>,
@@ -188,7 +183,7 @@ impl ZoneAssembler {
         }
     }
 
-    /// Notices of changes by the directives.
+    /// Returns one receiver per directive that signals changes to its zones.
     pub(super) fn changes(&self) -> Vec<watch::Receiver<ZoneMap>> {
         let changes = self.directive_zones.iter().map(|directive_zones| {
             let mut changes = directive_zones.zones.clone();
@@ -198,16 +193,16 @@ impl ZoneAssembler {
         changes.collect()
     }
 
-    /// Takes over what directives and stages say now. Queries see it at once; the version
-    /// follows within [`PACE`].
+    /// Applies the current zones and local names. Queries see the change immediately; a numbered
+    /// version follows within `MIN_VERSION_INTERVAL`.
     pub(super) fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
         let replaced_zones = self.sync_zones();
         let mut touched = self.sync_names(&replaced_zones);
         touched.extend(self.sync_signers(&replaced_zones, now.seconds));
         touched.extend(replaced_zones);
         let has_changed = self.zones.values().any(|zone| zone.has_changed);
-        // A version without the names that were there before a restart would take them
-        // from all secondaries.
+        // A version published before the sources have loaded would remove their names from all
+        // secondaries.
         let is_numbered_here = |zone: &AssembledZone| !zone.has_own_serial();
         let waits_for_clock =
             |zone: &AssembledZone| zone.has_changed && self.serials.must_wait(&zone.draft(), now);
@@ -238,11 +233,11 @@ impl ZoneAssembler {
             }
             let zones = Arc::new(self.current.clone());
             replaced.push(self.served.set_current(Arc::clone(&zones)));
-            // What has no serial needs none: that a zone is gone or absent.
+            // Removing a zone or marking it unavailable needs no new serial.
             if is_due || !has_changed {
                 replaced.push(self.served.publish(zones));
             } else if self.served.versions().borrow().iter().next().is_none() {
-                // Whoever asks for one before its first version is to come again.
+                // Until the first version exists, transfer clients get "not ready" and retry.
                 replaced.push(self.served.publish(Arc::new(self.not_ready())));
             }
         }
@@ -252,7 +247,7 @@ impl ZoneAssembler {
         }
     }
 
-    /// The zones, none of which has a version yet.
+    /// Returns the current zones, all marked as not ready.
     fn not_ready(&self) -> ZoneMap {
         let mut zones = ZoneMap::default();
         for (apex, _) in self.current.iter() {
@@ -261,10 +256,11 @@ impl ZoneAssembler {
         zones
     }
 
-    /// Takes over the zones of the directives. Gives the apexes whose zones are others.
+    /// Applies the directives' current zones, and returns the apexes of those that were added,
+    /// replaced or removed.
     fn sync_zones(&mut self) -> BTreeSet<Name> {
         let mut touched = BTreeSet::new();
-        // One that is told no more may have been told a last time.
+        // A closed channel may still hold an unseen last value.
         let has_update =
             |directive_zones: &DirectiveZones| directive_zones.zones.has_changed().unwrap_or(true);
         if !self.directive_zones.iter().any(has_update) {
@@ -313,7 +309,7 @@ impl ZoneAssembler {
         touched
     }
 
-    /// A zone as a directive has it now.
+    /// Creates the assembly state for a new or replaced zone.
     fn assemble(&self, apex: &Name, base: &Arc<Zone>, origin: ZoneProvenance) -> AssembledZone {
         AssembledZone {
             base: Arc::clone(base),
@@ -326,13 +322,14 @@ impl ZoneAssembler {
         }
     }
 
-    /// Takes over the names of the local stages: those that changed, and all for the zones
-    /// that are others. Gives the apexes of the zones that they change.
+    /// Merges the changed local names into the zones, or all names if any zone was replaced.
+    /// Returns the apexes of the zones that changed.
     fn sync_names(&mut self, replaced_zones: &BTreeSet<Name>) -> BTreeSet<Name> {
         let mut by_apex: BTreeMap<Name, BTreeMap<_, _>> = BTreeMap::new();
         let mut names = self.names.take_changes(!replaced_zones.is_empty());
         if !replaced_zones.is_empty() {
-            // A hidden name may have gone at the same time, and is not among all names then.
+            // A hidden name may have been removed at the same time, and is then missing from the
+            // full list.
             names.extend(self.hidden.iter().cloned());
         }
         for name in names {
@@ -372,8 +369,8 @@ impl ZoneAssembler {
         touched
     }
 
-    /// Gives signers to the zones that are others, or to all if keys or times have changed.
-    /// Gives the apexes of the zones that are signed differently now.
+    /// Assigns signers to the replaced zones, or to all zones if the keys or their validity have
+    /// changed. Returns the apexes whose signer changed.
     fn sync_signers(&mut self, replaced_zones: &BTreeSet<Name>, seconds: u32) -> Vec<Name> {
         let mut touched = Vec::new();
         let Some(signers) = &mut self.signers else {
@@ -398,7 +395,7 @@ impl ZoneAssembler {
         touched
     }
 
-    /// Gives the zones that have changed their next serials, and says which these are.
+    /// Assigns new serials to the changed zones, and returns their apexes.
     fn assign_serials(&mut self, now: ClockReading) -> Vec<Name> {
         let changed = self.zones.iter_mut().filter(|(_, zone)| zone.has_changed);
         let numbered = changed.map(|(apex, zone)| {
@@ -415,10 +412,8 @@ impl ZoneAssembler {
     }
 }
 
-// === impl Assembled ===
-
 impl AssembledZone {
-    /// The zone as queries are to see it now.
+    /// Returns the zone to serve, rebuilding its NSEC chain if it is signed.
     fn served(&mut self) -> &Zone {
         let (plain, before) = (self.merged.zone(), self.chained.take());
         match &self.signer {
@@ -439,7 +434,8 @@ impl AssembledZone {
         }
     }
 
-    /// Whether its serial is that of its origin, for it has no other names.
+    /// Returns whether the zone keeps the serial of its origin, because it is unsigned and has no
+    /// local names.
     fn has_own_serial(&self) -> bool {
         self.origin.serial_source != SerialSource::Clock
             && self.signer.is_none()
@@ -447,8 +443,8 @@ impl AssembledZone {
     }
 }
 
-/// Versions of a zone are at least so far apart.
+/// The minimum time between two versions of a zone.
 const MIN_VERSION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often it is looked whether a start is over.
+/// The interval at which a held-back version is reconsidered.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);

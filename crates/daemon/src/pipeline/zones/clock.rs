@@ -1,15 +1,15 @@
-//! The clocks by which versions of zones are paced and numbered.
+//! The clocks used to pace and number zone versions.
 
 use std::time::UNIX_EPOCH;
 
 use tokio::time::Instant;
 
-/// The time at which something is done.
+/// A simultaneous reading of the monotonic clock and the wall clock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ClockReading {
-    /// For the pace of versions.
+    /// The monotonic time, for pacing versions.
     pub(super) instant: Instant,
-    /// For serials: seconds of Unix time.
+    /// The Unix time in seconds, for serials.
     pub(super) seconds: u32,
 }
 

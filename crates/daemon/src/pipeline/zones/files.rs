@@ -1,4 +1,4 @@
-//! The `file` and `auto` directives: their zone files, read and followed.
+//! The `file` and `auto` directives: loading and watching their zone files.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -18,17 +18,17 @@ use super::{DirectiveZones, SerialSource};
 use crate::location::ConfigLocation;
 use crate::translate;
 
-/// The zone files that are followed. A reload keeps those of a directive that did not
-/// change, with what they served last.
+/// The running `file` and `auto` directives. A reload keeps an unchanged directive running, with
+/// the zones that it last served.
 pub(super) struct ZoneFileTasks {
     running: Mutex<ZoneFileIndex>,
-    /// The tasks that follow them.
+    /// Tracks the tasks that watch the files.
     tasks: TaskTracker,
-    /// Ends them all.
+    /// Cancels all those tasks.
     stop: CancellationToken,
 }
 
-/// The directives whose files are followed, by their zones.
+/// The running zone file directives, indexed by their zones.
 #[derive(Default)]
 struct ZoneFileIndex {
     by_zones: BTreeMap<Vec<Name>, Vec<Weak<RunningZoneFiles>>>,
@@ -36,29 +36,22 @@ struct ZoneFileIndex {
     until_cleanup: usize,
 }
 
-/// The zone files of one directive.
+/// A running `file` or `auto` directive and its loaded zones.
 struct RunningZoneFiles {
-    /// What they were made from.
     directive: ZoneFileDirective,
-    /// Their zones.
     zones: watch::Receiver<ZoneMap>,
-    /// Ends the task that follows them.
+    /// Cancels the task that watches the files when dropped.
     _stop: DropGuard,
 }
 
-/// What zone files are made from; the same again has the same files.
+/// The settings of a `file` or `auto` directive. Directives with equal settings share one task.
 #[derive(Clone, Debug, PartialEq)]
 enum ZoneFileDirective {
-    /// `file`.
     File(config::ZoneFile),
-    /// `auto`.
     Auto(config::ZoneDirectory),
 }
 
-// === impl ZoneFiles ===
-
 impl ZoneFileTasks {
-    /// Follows none yet.
     pub(super) fn new(tasks: &TaskTracker, stop: &CancellationToken) -> Self {
         Self {
             running: Mutex::default(),
@@ -67,7 +60,7 @@ impl ZoneFileTasks {
         }
     }
 
-    /// The zones of a block's directives, the first one first.
+    /// Returns the zones of a block's `file` and `auto` directives, in order of precedence.
     pub(super) async fn for_block(
         &self,
         block: &ServerBlock,
@@ -93,7 +86,7 @@ impl ZoneFileTasks {
         Ok(provided)
     }
 
-    /// The files of a directive: those that are followed already, or new ones.
+    /// Returns the running task for an equal directive, or loads the files and starts one.
     async fn reuse_or_start(
         &self,
         directive: ZoneFileDirective,
@@ -118,8 +111,6 @@ impl ZoneFileTasks {
     }
 }
 
-// === impl Index ===
-
 impl ZoneFileIndex {
     fn get(&self, directive: &ZoneFileDirective) -> Option<Arc<RunningZoneFiles>> {
         let same_zones = self.by_zones.get(directive.zones())?.iter();
@@ -142,8 +133,6 @@ impl ZoneFileIndex {
     }
 }
 
-// === impl Directive ===
-
 impl ZoneFileDirective {
     fn zones(&self) -> &[Name] {
         match self {
@@ -152,7 +141,7 @@ impl ZoneFileDirective {
         }
     }
 
-    /// Its files.
+    /// Returns the loader configuration for the directive's files.
     fn files(&self) -> ZoneFileConfig {
         match self {
             Self::File(file) => ZoneFileConfig {
@@ -171,11 +160,10 @@ impl ZoneFileDirective {
     }
 }
 
-/// The directives of a block that have zone files, and where they stand. The first that
-/// has a zone counts.
+/// Returns a block's `file` and `auto` directives with their locations, in order of precedence.
 fn directives(block: &ServerBlock) -> impl Iterator<Item = (ZoneFileDirective, ConfigLocation)> {
     let files = block.file.iter().map(|file| {
-        // What goes on is a matter of the stage.
+        // Fallthrough is handled by the stage, so it must not distinguish directives here.
         let directive = config::ZoneFile {
             fallthrough: None,
             ..file.value.clone()
@@ -192,9 +180,9 @@ fn directives(block: &ServerBlock) -> impl Iterator<Item = (ZoneFileDirective, C
     files.chain(directories)
 }
 
-/// How the files of a directory tell their zones.
+/// Returns the rule that derives zone names from the file names of an `auto` directory.
 fn naming(auto: &config::ZoneDirectory) -> ZoneNaming {
-    // The pattern compiled when the configuration was read.
+    // The pattern was already validated when the configuration was loaded.
     let pattern = Regex::new(&auto.pattern).ok();
     let template = auto.template.replace('{', "${");
     let zones = auto.zones.clone();
@@ -209,8 +197,8 @@ fn naming(auto: &config::ZoneDirectory) -> ZoneNaming {
     }))
 }
 
-/// Reads the zone files of a block once, and tells what is wrong with them, each with the
-/// position of its directive.
+/// Reads a block's zone files once, and returns their errors and warnings, each with the position
+/// of its directive.
 pub(crate) fn check(block: &ServerBlock) -> Vec<(ZoneFileFinding, &SourcePosition)> {
     let files = block
         .file

@@ -9,17 +9,15 @@ use tracing::warn;
 
 use super::problems;
 
-/// The most hidden names that are reported.
+/// The maximum number of hidden names that are reported.
 const MAX_REPORTED: usize = 1_000;
 
-/// The hidden names of one server block.
+/// The local names of one server block that its zones hide, each reported as a problem.
 #[derive(Default)]
 pub(super) struct HiddenNames {
     names: BTreeSet<Name>,
     reporter: ProblemReporter,
 }
-
-// === impl HiddenNames ===
 
 impl HiddenNames {
     /// Returns the names that are reported.

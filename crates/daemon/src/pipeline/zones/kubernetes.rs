@@ -1,4 +1,5 @@
-//! The zones of `k8s_gateway`: made as by `zone`, with the delegations of DNSEndpoints.
+//! The zones of `k8s_gateway`: synthesized like those of `zone`, plus the delegations from
+//! DNSEndpoints.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use super::{DirectiveZones, SerialSource, synthesized};
 use crate::location::ConfigLocation;
 use crate::translate;
 
-/// The zones of a block's directives, which have these `sources`. They follow until `stop`.
+/// Returns the zones of a block's `k8s_gateway` directives, and keeps them in sync with `sources`
+/// until `stop` is cancelled.
 pub(super) fn for_block(
     block: &ServerBlock,
     sources: &[Arc<KubernetesHandle>],
@@ -46,7 +48,8 @@ pub(super) fn for_block(
             while records.changed().await.is_ok() {
                 let before =
                     std::mem::replace(&mut cuts, delegations(&records.borrow_and_update()));
-                // The notice also has the records of other types merged in.
+                // Notify even if the delegations are unchanged, so that records of other types are
+                // merged in.
                 zones_tx.send_modify(|zones| {
                     if before != cuts
                         && let Ok(rebuilt) = build_zones(&directive, &cuts)
@@ -60,7 +63,8 @@ pub(super) fn for_block(
     Ok(directive_zones)
 }
 
-/// The zones of a directive. The root is none: it would take the targets of all aliases.
+/// Builds the zones of a directive. The root zone is skipped, because it would capture the targets
+/// of all CNAMEs.
 fn build_zones(directive: &K8sGateway, cuts: &[ReplyRecord]) -> anyhow::Result<ZoneMap> {
     let mut zones = ZoneMap::default();
     for apex in directive.zones.iter().filter(|zone| !zone.is_root()) {
@@ -90,7 +94,7 @@ fn build_zones(directive: &K8sGateway, cuts: &[ReplyRecord]) -> anyhow::Result<Z
     Ok(zones)
 }
 
-/// The NS records.
+/// Returns the NS records among `records`.
 fn delegations(records: &ZoneRecords) -> Vec<ReplyRecord> {
     let mut cuts = Vec::new();
     for (owner, sets) in records {

@@ -1,4 +1,4 @@
-//! What zones count.
+//! The metrics of served zones.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,40 +11,36 @@ use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::addresses;
 
-/// Metric families of the zones of a block. Cloning is cheap, and the clones count together.
+/// The zone metric families, labeled for one block. Clones are cheap and share their series.
 #[derive(Clone, Debug)]
 pub(super) struct ZoneMetrics {
-    /// Records by server, zone and view.
+    /// The number of records, by server, zone and view.
     records: IntGaugeVec,
-    /// Serials by the same.
+    /// The SOA serial, by server, zone and view.
     serial: IntGaugeVec,
-    /// How many have a series: of one block two while the configuration is read again.
+    /// The reference count of each series. During a reload, the old and the new block both hold it.
     holders: Arc<Mutex<BTreeMap<ZoneLabels, usize>>>,
-    /// The first listener of the block, and its view.
+    /// The `server` and `view` labels: the block's first listener and its view.
     block: [String; 2],
 }
 
-/// The figures of one zone. Where several have the series, the last that set it counts, and
-/// it goes with the last one.
+/// The gauges of one zone. If several share a series, the last write wins, and the series is
+/// removed when the last one is dropped.
 #[derive(Debug)]
 pub(super) struct ZoneGauges {
-    /// The families, to leave them.
     families: ZoneMetrics,
-    /// What tells the zone from others.
     labels: ZoneLabels,
 }
 
-/// Server, zone and view.
+/// The `server`, `zone` and `view` labels of a zone's metrics.
 type ZoneLabels = [String; 3];
-
-// === impl Families ===
 
 impl ZoneMetrics {
     /// Creates the families and adds them to a registry.
     ///
     /// # Errors
     ///
-    /// If the registry has a family of one of the names already.
+    /// Fails if the registry already contains a family with one of the names.
     pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let gauge = |name: &str, help: &str| {
             let gauge = IntGaugeVec::new(Opts::new(name, help), &["server", "zone", "view"])?;
@@ -62,7 +58,7 @@ impl ZoneMetrics {
         })
     }
 
-    /// The same for a block.
+    /// Returns a clone that is labeled for `block`.
     pub(super) fn for_block(&self, block: &ServerBlock) -> anyhow::Result<Self> {
         let first = block.keys.first();
         let (scheme, port) = first
@@ -76,12 +72,12 @@ impl ZoneMetrics {
         })
     }
 
-    /// The first listener of the block.
+    /// Returns the `server` label: the block's first listener.
     pub(super) fn server(&self) -> &str {
         &self.block[0]
     }
 
-    /// The figures of a zone.
+    /// Returns the gauges of a zone, holding a reference to its series.
     pub(super) fn zone(&self, apex: &Name) -> ZoneGauges {
         let [server, view] = self.block.clone();
         let labels = [server, apex.to_string(), view];
@@ -92,10 +88,8 @@ impl ZoneMetrics {
     }
 }
 
-// === impl ZoneGauges ===
-
 impl ZoneGauges {
-    /// Takes the figures of the zone that is served.
+    /// Updates the gauges from the served zone.
     pub(super) fn set(&self, zone: &Zone) {
         let Self { families, labels } = self;
         let records = i64::try_from(zone.record_count()).unwrap_or(i64::MAX);
@@ -116,7 +110,7 @@ impl Drop for ZoneGauges {
         if *count == 0 {
             holders.remove(&self.labels);
             for family in [&self.families.records, &self.families.serial] {
-                // Only a series that is not there cannot be removed.
+                // Removal fails only if the series does not exist.
                 let _ = family.remove_label_values(&self.labels);
             }
         }

@@ -1,4 +1,4 @@
-//! What the local stages of a block say about names that lie in its zones.
+//! Reads a block's local names from the record table, for merging into its zones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,26 +11,22 @@ use portolan_zone::StageClaims;
 
 use super::zone_set::ZoneCoverage;
 
-/// The names of a block's local stages, and how far zones have taken them over.
+/// Tracks which of a block's local names have changed since they were last merged into its zones.
 pub(super) struct LocalNameTracker {
-    /// Where they are.
     table: Arc<RecordTable>,
-    /// The stages in their order.
+    /// The block's layers, in lookup order.
     layers: Vec<LocalLayer>,
-    /// The zones of all stages.
+    /// The zones that the layers serve.
     zones: ZoneCoverage,
-    /// Zones that have the names of another one too: the zone and the other one.
+    /// The alias zones, as pairs of the alias and the zone whose names it mirrors.
     aliases: Vec<(Name, Name)>,
-    /// The sources that have records of other types, and those records as they are taken over.
+    /// The Kubernetes sources, each with its non-address records as last merged.
     gateways: Vec<(Arc<KubernetesHandle>, Arc<ZoneRecords>)>,
-    /// The names as they are taken over.
+    /// The table snapshot that was last merged.
     snapshot: Option<Arc<TableSnapshot>>,
 }
 
-// === impl Names ===
-
 impl LocalNameTracker {
-    /// Nothing is taken over yet.
     pub(super) fn new(
         table: Arc<RecordTable>,
         layers: Vec<LocalLayer>,
@@ -50,8 +46,8 @@ impl LocalNameTracker {
         }
     }
 
-    /// Takes the names over as they are now. Gives those that have changed since the last
-    /// time, or all if `is_anew`.
+    /// Advances to the current table, and returns the names that changed since the last call, or
+    /// all names if `include_all` is set.
     pub(super) fn take_changes(&mut self, include_all: bool) -> BTreeSet<Name> {
         let now = self.table.load_full();
         let before = self.snapshot.replace(Arc::clone(&now));
@@ -76,13 +72,13 @@ impl LocalNameTracker {
         names
     }
 
-    /// Returns whether a stage can have names in a zone, whether or not it has any now.
+    /// Returns whether a layer can have names in a zone, whether or not it has any now.
     pub(super) fn overlap(&self, apex: &Name) -> bool {
         let is_reverse = apex.labels().last() == Some(&b"arpa"[..]);
         self.zones.overlaps(apex) || is_reverse && self.layers.iter().any(|layer| layer.is_hosts)
     }
 
-    /// What each stage says about a name.
+    /// Returns the RRsets that each layer provides for a name.
     pub(super) fn claims(&self, name: &Name) -> StageClaims {
         let mut claims = StageClaims::default();
         let Some(now) = &self.snapshot else {
@@ -96,7 +92,8 @@ impl LocalNameTracker {
                 let is_served = layer.zones.iter().any(|zone| name.is_within(zone));
                 let sets = entries.rrsets(layer.layer);
                 let sets = sets.filter(|set| {
-                    // CoreDNS gives the addresses of `hosts` names back, whatever its zones.
+                    // CoreDNS answers reverse queries for `hosts` names regardless of the
+                    // directive's zones.
                     is_served || layer.is_hosts && set.rtype() == Rtype::PTR
                 });
                 let sets: Vec<Rrset> = sets.map(|set| set.to_rrset()).collect();
@@ -122,7 +119,8 @@ impl LocalNameTracker {
     }
 }
 
-/// A name of one zone as it is in another; `None` if it is not within the one.
+/// Moves `name` from the zone `from` to the zone `to`. Returns `None` if it is not within `from`,
+/// or if the result is too long.
 pub(crate) fn rebase(name: &Name, from: &Name, to: &Name) -> Option<Name> {
     let own = name.as_wire().len().checked_sub(from.as_wire().len())?;
     let own = name.as_wire().get(..own).filter(|_| name.is_within(from))?;

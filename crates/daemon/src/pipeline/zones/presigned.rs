@@ -10,7 +10,8 @@ use super::problems;
 use crate::active_zones::ActiveZones;
 use crate::dnssec::now;
 
-/// How often the signatures are checked. A timer for their expiry would miss a change of the clock.
+/// The interval between signature checks. A timer for their expiry would miss a change of the
+/// clock.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Keeps a problem raised for each zone with expired signatures or unusable NSEC3 records, until
@@ -44,7 +45,7 @@ fn report(reporter: &ProblemReporter, zones: &ActiveZones, now: u32) {
     reporter.replace(problems::BAD_NSEC3, unusable.take(MAX_PER_KIND));
 }
 
-/// Returns when the last signature of an RRset at the apex expired, if all of them have.
+/// Returns the latest expiration time of an apex RRset's signatures, if all of them have expired.
 fn expired_at(zone: &Zone, rtype: Rtype, now: u32) -> Option<u32> {
     let signatures = zone.rrset(zone.apex(), Rtype::RRSIG)?.rdata();
     let expirations = signatures.filter_map(|rdata| {

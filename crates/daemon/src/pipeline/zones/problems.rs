@@ -97,7 +97,7 @@ pub(super) fn presigned(apex: &Name) -> Problem {
         .with_remedy("Serve the unsigned zone, or leave it out of the zones of 'dnssec'.")
 }
 
-/// Describes key files that cannot be used. `error` includes the place and how to fix it.
+/// Describes key files that cannot be used. `error` includes the location and the remedy.
 pub(super) fn bad_key(stem: &str, error: &str) -> Problem {
     Problem::new(
         BAD_DNSSEC_KEY,

@@ -1,4 +1,4 @@
-//! The `secondary` directive: zones of other servers, copied.
+//! The `secondary` directive: zones transferred from other servers.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -19,54 +19,47 @@ use super::{DirectiveZones, SerialSource};
 use crate::readiness::ReadinessGate;
 use crate::translate;
 
-/// The copies that are kept. A reload keeps those of a directive that did not change, and a
+/// The running `secondary` directives. A reload keeps the zones of an unchanged directive, and a
 /// changed directive starts with the zones of its predecessor.
 pub(super) struct SecondaryTasks {
-    /// What they share.
+    /// The limits and metrics that all secondary zones share.
     shared: SecondaryShared,
-    /// Those that some block has, and perhaps some that none has any more.
+    /// The running directives. Dead entries are removed lazily.
     running: Mutex<Vec<Weak<RunningSecondary>>>,
-    /// The tasks that keep them.
+    /// Tracks the refresh tasks.
     tasks: TaskTracker,
-    /// Ends them all.
+    /// Cancels all refresh tasks.
     stop: CancellationToken,
 }
 
-/// The copies of one directive.
+/// The zones and refresh tasks of one `secondary` directive.
 struct RunningSecondary {
-    /// What they were made from.
     identity: SecondaryIdentity,
-    /// The copies.
     zone_set: Arc<SecondaryZoneSet>,
-    /// The keys and views of the server blocks that have used them.
+    /// The IDs (keys and view) of the server blocks that have used these zones.
     blocks: Mutex<BTreeSet<String>>,
-    /// Whether readiness waits for them, or has done so.
+    /// Whether these zones have been registered with the readiness check.
     gates_readiness: AtomicBool,
-    /// Ends the tasks that keep them.
+    /// Cancels the refresh tasks.
     stop: CancellationToken,
-    /// Does so with the last block that has them.
+    /// Cancels `stop` when the last block releases these zones.
     _guard: DropGuard,
 }
 
-/// What copies are made from; the same again has the same copies.
+/// The settings of a `secondary` directive. Directives with equal settings share their zones.
 #[derive(Clone, PartialEq)]
 struct SecondaryIdentity {
-    /// The zones.
     zones: Vec<Name>,
-    /// Where they come from.
     primaries: Vec<PrimaryServer>,
-    /// Where the last ones are kept.
+    /// The on-disk store for the last transferred versions, if configured.
     store: Option<ZoneStore>,
 }
 
-/// Tells the copies of a block that a zone has changed.
+/// Passes NOTIFY messages to all `secondary` directives of a block.
 #[derive(Debug)]
 struct NotifyDispatcher(Vec<Arc<SecondaryZoneSet>>);
 
-// === impl ZoneCopies ===
-
 impl SecondaryTasks {
-    /// Keeps none yet.
     pub(super) fn new(
         shared: SecondaryShared,
         tasks: &TaskTracker,
@@ -80,7 +73,8 @@ impl SecondaryTasks {
         }
     }
 
-    /// The copies of a block's directives, and what hears that one has changed.
+    /// Returns the zones of a block's `secondary` directives, and the handler for their NOTIFY
+    /// messages.
     pub(super) fn for_block(
         &self,
         block: &ServerBlock,
@@ -107,20 +101,21 @@ impl SecondaryTasks {
         (directive_zones, notified)
     }
 
-    /// Makes readiness wait for the first copies of new directives.
+    /// Delays readiness until the zones of new directives have been transferred for the first time.
     pub(super) fn gate_readiness(&self, readiness: &ReadinessGate) {
         let all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         for running in all.iter().filter_map(Weak::upgrade) {
             if !running.gates_readiness.swap(true, Ordering::Relaxed) {
                 let settled = running.zone_set.settled();
-                // Whether a primary is in reach later is not a matter of being ready.
+                // Losing contact with a primary later does not affect readiness.
                 let always = watch::channel(true).1;
                 readiness.hold("secondary", &settled, always, running.stop.clone());
             }
         }
     }
 
-    /// The copies of a directive: those that are kept already, or new ones.
+    /// Returns the running zones with this identity, starting their refresh tasks if there are none
+    /// yet.
     fn reuse_or_start(&self, identity: SecondaryIdentity, block_id: &str) -> Arc<RunningSecondary> {
         let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|running| running.strong_count() > 0);
@@ -166,15 +161,12 @@ impl SecondaryTasks {
     }
 }
 
-// === impl Running ===
-
 impl RunningSecondary {
     fn blocks(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What the copies of a directive are made from.
 fn identity(directive: &config::SecondaryZones, keys: &TsigKeyring) -> SecondaryIdentity {
     let primary = |primary: &config::Primary| PrimaryServer {
         server: primary.server,
@@ -187,11 +179,9 @@ fn identity(directive: &config::SecondaryZones, keys: &TsigKeyring) -> Secondary
     }
 }
 
-// === impl Listeners ===
-
 impl NotifyHandler for NotifyDispatcher {
     fn on_notify(&self, apex: &Name, from: IpAddr) -> bool {
-        // All of them hear it.
+        // Notify every directive, without short-circuiting.
         let accepted = self.0.iter().map(|zone_set| zone_set.notified(apex, from));
         accepted.fold(false, |any, accepted| any | accepted)
     }

@@ -13,16 +13,14 @@ use super::zone_set::ZoneCoverage;
 /// The clients that may transfer the zones of a block.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BlockSecondaries {
-    /// Those that `to` lists by address, each with the zones that it gets.
+    /// The servers that `to` lists by address, each with the zones that it may transfer.
     pub(super) servers: Vec<(Arc<ZoneCoverage>, SocketAddr)>,
     /// The zones for which `to` has `*` or a network, whose secondaries cannot be queried.
     pub(super) unlisted: ZoneCoverage,
 }
 
-// === impl Secondaries ===
-
 impl BlockSecondaries {
-    /// Collects those of all `transfer` directives of a block.
+    /// Collects the secondaries of all `transfer` directives of a block.
     pub(super) fn from_block(block: &ServerBlock) -> Self {
         let (mut servers, mut unlisted) = (Vec::new(), Vec::new());
         for transfer in &block.transfer {
@@ -58,8 +56,8 @@ impl BlockSecondaries {
     }
 }
 
-/// Queries a secondary for the serials of zones. Calls `answered` for each final answer, with
-/// `None` if the secondary does not tell. Returns whether all zones got one.
+/// Queries a secondary for the serials of `zones`. Calls `answered` for each final answer, with
+/// `None` if it contains no authoritative serial. Returns whether every zone got a final answer.
 pub(super) async fn query_serials(
     server: SocketAddr,
     zones: Vec<Name>,
@@ -69,7 +67,7 @@ pub(super) async fn query_serials(
     for apex in zones {
         match peer.serial(&apex).await {
             Err(PrimaryError::Io(_) | PrimaryError::Timeout(_)) => return false,
-            // The secondary may still be loading its copy.
+            // The secondary may still be loading the zone.
             Err(PrimaryError::NoZone(Rcode::SERVFAIL)) => is_complete = false,
             answer => answered(apex, answer.ok()),
         }
@@ -105,14 +103,15 @@ mod tests {
         }
     }
 
-    /// Answers one question with a SOA of the serial 7, and these bits in the header.
+    /// Answers one query with an SOA record of serial 7, and with `bits` in the header flags.
     async fn answer(socket: &UdpSocket, bits: u16) {
         let mut message = vec![0; 512];
         let (length, client) = socket.recv_from(&mut message).await.unwrap();
         message.truncate(length);
         let [high, low] = (Flags::RESPONSE | bits).to_be_bytes();
         message[2..8].copy_from_slice(&[high, low, 0, 1, 0, 1]);
-        // The name of the question, SOA, IN, a TTL, the length, and the root twice.
+        // A pointer to the question name, SOA, IN, a TTL, the RDATA length, and the root name
+        // twice.
         message.extend([0xc0, 12, 0, 6, 0, 1, 0, 0, 0, 60, 0, 22, 0, 0]);
         message.extend([7, 2, 3, 4, 5].map(u32::to_be_bytes).as_flattened());
         socket.send_to(&message, client).await.unwrap();

@@ -1,8 +1,8 @@
-//! The serials of a block's zones, which outlast a configuration and are those of all
-//! members of a cluster.
+//! Assigns the serials of a block's zones. They survive a reload and are agreed among the members
+//! of a cluster.
 //!
-//! Nothing is stored across a restart. A transferred zone whose content is not that of its origin
-//! alone therefore takes its serial from the clock.
+//! Nothing is stored across a restart. A transferred zone that contains more than its origin
+//! provides therefore takes its serial from the clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -21,80 +21,80 @@ use super::clock::ClockReading;
 use super::secondary_serials::BlockSecondaries;
 use super::{SerialSource, problems};
 
-/// The serials of the zones of one server block.
+/// Assigns the SOA serials for the zones of one server block.
 #[derive(Debug)]
 pub(super) struct BlockSerials {
-    /// The serials.
     state: Arc<Mutex<BlockSerialState>>,
     secondaries: BlockSecondaries,
     reporter: ProblemReporter,
 }
 
-/// All serials of a block.
+/// The serial state of one block that survives a reload.
 #[derive(Debug)]
 struct BlockSerialState {
-    /// Those given, by apex.
+    /// The serial assigned to each zone, by apex.
     assigned: BTreeMap<Name, ZoneSerial>,
-    /// Those of secondaries, which the next version has to exceed.
+    /// The highest serial reported by a secondary for each zone, which the next version must
+    /// exceed.
     secondary_serials: BTreeMap<Name, u32>,
     /// The secondaries that have answered for a zone since the start.
     answered: BTreeSet<(SocketAddr, Name)>,
     started: ClockReading,
 }
 
-/// The serials of all blocks, by their keys and views.
+/// The serial state of all blocks, indexed by their keys and views.
 #[derive(Debug, Default)]
 pub(super) struct SerialRegistry(Mutex<BTreeMap<String, Arc<Mutex<BlockSerialState>>>>);
 
-/// A zone that needs a serial.
+/// A zone version that still needs a serial.
 pub(super) struct ZoneDraft<'z> {
-    /// The zone as its directive has it.
+    /// The zone as its directive provides it.
     pub(super) base: &'z Zone,
-    /// The zone with the local names.
+    /// The zone with the local names merged in.
     pub(super) merged: &'z Zone,
     pub(super) signer: Option<&'z Signer>,
     pub(super) origin: ZoneProvenance,
 }
 
-/// Where a zone and its serials come from.
+/// The directive that a zone comes from, and the inputs for choosing its serials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ZoneProvenance {
     pub(super) serial_source: SerialSource,
     pub(super) plugin: &'static str,
-    /// The serial in the file, which is lower than that of the zone after an edit that kept it.
+    /// The serial in the zone file. It is lower than the zone's after an edit that did not raise
+    /// it.
     pub(super) file_serial: Option<u32>,
     /// Whether the block has a source of local names for the zone.
     pub(super) takes_local_names: bool,
 }
 
-/// The serial of a zone.
+/// The serial state of one zone.
 #[derive(Debug)]
 struct ZoneSerial {
-    /// The serial.
     serials: SerialState,
-    /// The Unix time at which it last changed.
+    /// The Unix time at which the serial last changed.
     changed_at: u32,
     mode: SerialMode,
-    /// Whether the next version is to reach the clock even if the content is the same.
+    /// Whether the next version should catch up with the clock even if the content is unchanged.
     catches_up: bool,
-    /// Members that have another content, with the first and the last time that they said so.
+    /// The members whose zone content differs, with the first and the last time that they announced
+    /// it.
     divergent: BTreeMap<Arc<str>, (Instant, Instant)>,
 }
 
-/// How the last version of a zone was numbered.
+/// The method by which the serial of a zone's last version was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SerialMode {
-    /// An unchanged copy has the serial of its primary, even if that falls.
+    /// An unmodified secondary zone uses the serial of its primary, even if that decreases.
     Primary,
-    /// The serial of the origin, raised where that has not risen.
+    /// The origin's serial, incremented when the content changes but that serial does not rise.
     Counter,
     Clock,
 }
 
-// === impl Numbers ===
-
 impl BlockSerials {
-    /// Returns the serial of a zone's next version, and tells it to the other members, if any.
+    /// Returns the serial of a zone's next version, and announces it to the other cluster members,
+    /// if any.
     pub(super) fn next(
         &self,
         zone: &ZoneDraft<'_>,
@@ -122,8 +122,8 @@ impl BlockSerials {
         let equal_is_ahead = before.is_none() && (clock.is_some() || !zone.is_plain());
         let secondary_serial = state.secondary_serials.remove(apex);
         let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
-            // To secondaries and members the serial of a file stands for the file alone. Where
-            // there are none, it is that of the first version, whatever is merged in.
+            // To secondaries and members, a file's serial identifies the file's content alone. If
+            // there are none, the first version uses it regardless of what is merged in.
             let is_shared = !self.secondaries.is_empty() || versions.is_some();
             ZoneSerial::new(match minimum {
                 Some(minimum) => SerialState::new(minimum.wrapping_sub(1), !content),
@@ -173,9 +173,9 @@ impl BlockSerials {
         }
     }
 
-    /// Returns whether a version has to wait for the next second, because the serial of this one
-    /// may be in use. That includes the second of the start, in which the previous process may
-    /// have ended.
+    /// Returns whether a version must wait for the next second, because the current second's serial
+    /// may already be in use. That includes the second of the start, in which the previous process
+    /// may have ended.
     pub(super) fn must_wait(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> bool {
         let state = self.lock();
         let entry = state.assigned.get(zone.base.apex());
@@ -187,8 +187,8 @@ impl BlockSerials {
         is_used && self.transferred_clock_serial(zone, now).is_some()
     }
 
-    /// Lets the next version of a zone reach the clock, if it has secondaries that cannot be
-    /// queried. Returns whether it does.
+    /// Makes the next version of a zone catch up with the clock, if the zone has secondaries that
+    /// cannot be queried. Returns whether it will.
     pub(super) fn catch_up(&self, apex: &Name) -> bool {
         self.lock().assigned.get_mut(apex).is_some_and(|entry| {
             entry.catches_up =
@@ -197,12 +197,12 @@ impl BlockSerials {
         })
     }
 
-    /// Whether this process has given no serial yet.
+    /// Returns whether this process has not assigned any serial for the block yet.
     pub(super) fn is_unused(&self) -> bool {
         self.lock().assigned.is_empty()
     }
 
-    /// Returns when the block was first served.
+    /// Returns the time at which the block was first served.
     pub(super) fn started(&self) -> Instant {
         self.lock().started.instant
     }
@@ -212,7 +212,7 @@ impl BlockSerials {
         self.lock().answered.contains(&(server, apex.clone()))
     }
 
-    /// Takes the answer of a secondary, and returns whether it is ahead of the last version.
+    /// Records a secondary's answer, and returns whether its serial is ahead of the last version.
     pub(super) fn secondary_answered(
         &self,
         server: SocketAddr,
@@ -240,8 +240,8 @@ impl BlockSerials {
         self.reporter.clear(SERIAL_AHEAD, &problems::subject(apex));
     }
 
-    /// Another member has a version. Says whether the zone gets another serial for it.
-    /// `plugin` is the directive of the zone, if it is served.
+    /// Handles a version announced by another member, and returns whether the zone gets a new
+    /// serial as a result. `plugin` is the zone's directive, or `None` if it is not served.
     pub(super) fn on_member_version(
         &self,
         member: &Arc<str>,
@@ -298,7 +298,7 @@ impl BlockSerials {
             SerialSource::Clock => return Some(now.seconds),
             // Having no local names now says nothing about the time before the restart.
             SerialSource::Origin => zone.origin.takes_local_names || !zone.is_plain(),
-            // A copy keeps the serial of its primary for as long as it can.
+            // A secondary zone keeps the serial of its primary for as long as it can.
             SerialSource::Primary => !zone.is_plain(),
         };
         let is_signed = zone.signer.is_some() && (is_clustered || !self.secondaries.is_empty());
@@ -327,16 +327,13 @@ impl BlockSerials {
         }
     }
 
-    /// All serials, locked.
     fn lock(&self) -> MutexGuard<'_, BlockSerialState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl AllNumbers ===
-
 impl SerialRegistry {
-    /// The serials of the block with these keys.
+    /// Returns the serials of the block identified by `keys`, creating its state on first use.
     pub(super) fn for_block(
         &self,
         keys: String,
@@ -360,31 +357,27 @@ impl SerialRegistry {
     }
 }
 
-// === impl Draft ===
-
 impl ZoneDraft<'_> {
     fn content(&self) -> u64 {
         self.merged.digest() ^ self.signer.map_or(0, Signer::digest)
     }
 
-    /// Whether the zone has neither local names nor signatures that are made here.
+    /// Returns whether the zone contains neither local names nor signatures made by this server.
     fn is_plain(&self) -> bool {
         self.content() == self.base.digest()
     }
 
-    /// Whether a signature that was made elsewhere covers the serial.
+    /// Returns whether the zone was signed elsewhere, so that its serial cannot be changed.
     fn has_signed_serial(&self) -> bool {
         self.base.rrset(self.base.apex(), Rtype::RRSIG).is_some()
     }
 
-    /// The serial that the origin would give after a restart.
+    /// Returns the serial that the origin would provide after a restart.
     fn written_serial(&self) -> u32 {
         let of_zone = || self.base.soa().serial;
         self.origin.file_serial.unwrap_or_else(of_zone)
     }
 }
-
-// === impl Number ===
 
 impl ZoneSerial {
     fn new(serials: SerialState) -> Self {
@@ -397,7 +390,8 @@ impl ZoneSerial {
         }
     }
 
-    /// Numbers the content of a zone. `clock` is its lowest serial if it follows the clock.
+    /// Assigns and returns the serial for the zone's current content. `clock` is the minimum serial
+    /// if the zone follows the clock.
     fn renumber(&mut self, zone: &ZoneDraft<'_>, clock: Option<u32>) -> u32 {
         let (origin_serial, content) = (zone.base.soa().serial, zone.content());
         let is_plain_secondary =
@@ -455,16 +449,17 @@ const SERIAL_AHEAD: ProblemKind = ProblemKind::warning("serial_ahead");
 /// 2026-01-01: the seconds since then are added to the serial of a zone that follows the clock.
 const EPOCH: u32 = 1_767_225_600;
 
-/// The seconds by which a serial may be ahead of the clock before that is a problem.
+/// The number of seconds by which a serial may be ahead of the clock before a problem is raised.
 const MAX_LEAD: u32 = 86_400;
 
-/// Members whose names are on their way have other contents for less than this.
+/// The time that a member's zone content may differ, as it does while changes propagate, before a
+/// problem is raised.
 const DIVERGENCE_GRACE_PERIOD: Duration = Duration::from_mins(1);
 
-/// A member that has not repeated its version for this long has left, and starts anew if it returns.
+/// The time after which a member that has not repeated its version is forgotten.
 const DIVERGENCE_EXPIRY: Duration = Duration::from_mins(2);
 
-/// Most members of which it is known that their contents differ.
+/// The maximum number of divergent members tracked per zone.
 const MAX_DIVERGENT_MEMBERS: usize = 256;
 
 #[cfg(test)]

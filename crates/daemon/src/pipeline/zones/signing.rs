@@ -1,4 +1,5 @@
-//! The `dnssec` directive: what signs the zones of a block, as time passes and keys change.
+//! The `dnssec` directive: provides the signers for a block's zones, and updates them as time
+//! passes and keys change.
 
 mod metrics;
 mod signers;
@@ -29,59 +30,51 @@ use crate::location::ConfigLocation;
 
 pub(super) use self::signers::SignerFactory;
 
-/// What signing has in common, whatever the configuration in effect.
+/// The signing thread, metrics and per-block state that `dnssec` directives share across reloads.
 pub(super) struct SigningServices {
-    /// The queue of the signing thread, once a block has needed it.
+    /// The queue of the signing thread, which is started on first use.
     queue: Mutex<Option<SigningQueue>>,
-    /// What a reload keeps of each block.
+    /// The state of each block that survives a reload.
     retained: Mutex<BTreeMap<String, Weak<RetainedSigning>>>,
-    /// What is counted.
     families: SigningMetrics,
 }
 
-/// What a reload keeps of a block.
+/// The keys, signatures and signed versions of a block, which survive a reload.
 struct RetainedSigning {
-    /// The keys as they were read last.
+    /// The keys as last loaded.
     keys: Mutex<Vec<KeyFiles>>,
-    /// The signatures.
     cache: Arc<SignatureCache>,
-    /// How many they are.
+    /// The gauge for the size of the signature cache.
     entries: CacheEntriesGauge,
-    /// What secondaries get.
+    /// The fully signed zone versions for secondaries.
     versions: Arc<SignedVersions>,
 }
 
-/// The parts of a block that signs.
+/// The signing components of one server block.
 pub(super) struct BlockSigning {
-    /// For whoever puts its zones together.
+    /// The signer factory for the zone assembler.
     pub(super) signers: SignerFactory,
-    /// For whoever answers from them.
+    /// The signing support for the stage that answers queries.
     pub(super) stage: ZoneSigning,
-    /// The versions for secondaries.
+    /// The signed versions that are transferred to secondaries.
     pub(super) transferred: ServedZones,
 }
 
-/// Looks after the keys and the cache of a block.
+/// The task that reloads a block's DNSSEC keys and resizes its signature cache.
 struct KeyMaintenance {
-    /// The directive.
     dnssec: Dnssec,
-    /// Its keys.
     keys: Vec<KeyFiles>,
-    /// How far time had come when they were last told.
+    /// The time-dependent state when the keys were last sent: the number of key events passed, the
+    /// renewal period, and whether the clock was implausibly early.
     last_sent: Option<(usize, u32, bool)>,
-    /// Tells them.
+    /// Sends the keys to the signers.
     keys_tx: watch::Sender<Vec<Arc<ZoneKey>>>,
-    /// The zones.
     served: ServedZones,
-    /// What a reload keeps.
     retained: Arc<RetainedSigning>,
     reporter: ProblemReporter,
 }
 
-// === impl Signing ===
-
 impl SigningServices {
-    /// Signs nothing yet.
     pub(super) fn new(metrics: &Registry) -> prometheus::Result<Self> {
         Ok(Self {
             queue: Mutex::default(),
@@ -90,8 +83,8 @@ impl SigningServices {
         })
     }
 
-    /// Reads the keys of a block, if it has some, and follows them until `stop`. `server` is
-    /// what its metrics are labeled with.
+    /// Loads a block's keys and watches them until `stop` is cancelled. `server` is the metrics
+    /// label. Returns `None` if the block has no `dnssec` directive.
     pub(super) async fn start(
         &self,
         block: &ServerBlock,
@@ -170,7 +163,7 @@ impl SigningServices {
         }))
     }
 
-    /// The keys that any block has.
+    /// Returns the keys currently loaded by any block.
     fn known_keys(&self) -> Vec<KeyFiles> {
         let all = lock(&self.retained);
         all.values()
@@ -179,7 +172,7 @@ impl SigningServices {
             .collect()
     }
 
-    /// What a block had before the reload; nothing if it is new.
+    /// Returns a block's state from before the reload, or empty state if the block is new.
     fn retained_for(&self, block: &ServerBlock, server: &str) -> Arc<RetainedSigning> {
         let mut all = lock(&self.retained);
         all.retain(|_, retained| retained.strong_count() > 0);
@@ -197,7 +190,7 @@ impl SigningServices {
         retained
     }
 
-    /// The queue of the signing thread, which is started if need be.
+    /// Returns the queue of the signing thread, starting the thread if necessary.
     fn queue(&self) -> anyhow::Result<SigningQueue> {
         let mut known = lock(&self.queue);
         let queue = known.take().map_or_else(SigningQueue::start, Ok);
@@ -207,10 +200,9 @@ impl SigningServices {
     }
 }
 
-// === impl Upkeep ===
-
 impl KeyMaintenance {
-    /// Looks again and again. No timer would do: the clock may be set.
+    /// Polls the keys periodically. A timer for the next key event would miss a change of the
+    /// clock.
     async fn run(mut self) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -222,7 +214,7 @@ impl KeyMaintenance {
         }
     }
 
-    /// Takes up what has changed on disk, and gives the cache room for the zones as they are.
+    /// Reloads changed key files, and resizes the signature cache for the current zones.
     fn poll(mut self) -> Self {
         for files in &mut self.keys {
             if files.refresh(&self.dnssec) {
@@ -264,7 +256,7 @@ impl KeyMaintenance {
             });
     }
 
-    /// Tells the keys, if zones are signed differently by now.
+    /// Sends the keys to the signers if a reload or the passage of time affects signing.
     fn send_keys(&mut self) {
         let now = now();
         let passed = self
@@ -285,7 +277,7 @@ impl KeyMaintenance {
     }
 }
 
-/// Refuses a block that is to sign a zone file with signatures of its own.
+/// Fails if the block would sign a zone file that is already signed.
 pub(super) fn refuse_presigned(
     block: &ServerBlock,
     provided: &[DirectiveZones],
@@ -293,7 +285,7 @@ pub(super) fn refuse_presigned(
     let Some(dnssec) = &block.dnssec else {
         return Ok(());
     };
-    // What a primary sends must not keep this server from starting.
+    // A zone sent by a primary must not keep this server from starting.
     for provided in provided
         .iter()
         .filter(|provided| provided.serial_source != SerialSource::Primary)
@@ -310,7 +302,7 @@ pub(super) fn refuse_presigned(
     Ok(())
 }
 
-/// Gives a cache room for all signatures of some zones, and for `capacity` more.
+/// Sizes the cache to hold all signatures of the signed zones, plus `capacity` more.
 fn resize_cache(cache: &SignatureCache, zones: &ZoneMap, capacity: u32) {
     let zones = zones.iter().filter_map(|(_, zone)| zone.ok());
     let signed = zones.filter(|zone| zone.signer().is_some());
@@ -318,14 +310,14 @@ fn resize_cache(cache: &SignatureCache, zones: &ZoneMap, capacity: u32) {
     cache.set_capacity(records.saturating_add(capacity as usize));
 }
 
-/// Locks what no panic leaves half changed.
+/// Locks a mutex, ignoring poisoning: a panic cannot leave these values inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How often the clock and the files of keys are looked at.
+/// The interval at which the clock and the key files are checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most seconds that a denial is believed where names come and go: with an NSEC, resolvers
-/// deny names that they never asked for (RFC 8198).
+/// The maximum negative TTL, in seconds, for zones with dynamic names. Resolvers use a cached NSEC
+/// record to deny names that they never queried (RFC 8198).
 const MAX_NEGATIVE_TTL: u32 = 5;

@@ -1,5 +1,5 @@
-//! The `zone` directive: zones that have nothing of their own but what every zone needs.
-//! All else are names of the block's local stages.
+//! The `zone` directive: synthesizes zones that contain only the SOA and name servers. All other
+//! records come from the block's local names.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use tokio::sync::watch;
 use super::{DirectiveZones, SerialSource};
 use crate::location::ConfigLocation;
 
-/// The zones of a block's directives, the first one first.
+/// Returns the zones of a block's `zone` directives, in order of precedence.
 pub(super) fn for_block(block: &ServerBlock) -> anyhow::Result<Vec<DirectiveZones>> {
     let directive_zones = block.zone.iter().map(|directive| {
         let mut zones = ZoneMap::default();
         for apex in directive.zones.iter().chain(&directive.aliases) {
             let records = records(directive, apex);
-            // A mailbox may be a name of any length.
+            // This can fail, because the mailbox name may have any length.
             let loaded = Zone::from_records(apex, records);
             let loaded =
                 loaded.with_context(|| ConfigLocation::directive("zone", directive).to_string())?;
@@ -37,7 +37,7 @@ pub(super) fn for_block(block: &ServerBlock) -> anyhow::Result<Vec<DirectiveZone
     directive_zones.collect()
 }
 
-/// The zones that have the names of other ones: each with the other one.
+/// Returns the block's alias zones, as pairs of the alias and the zone whose names it mirrors.
 pub(crate) fn aliases(block: &ServerBlock) -> Vec<(Name, Name)> {
     let directives = block.zone.iter();
     let pairs = directives.flat_map(|directive| {
@@ -50,7 +50,7 @@ pub(crate) fn aliases(block: &ServerBlock) -> Vec<(Name, Name)> {
     pairs.collect()
 }
 
-/// The SOA, the servers and their addresses.
+/// Returns a zone's SOA record, its NS records and the in-zone addresses of its name servers.
 pub(super) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyRecord> {
     let servers = directive.servers_of(apex);
     let record = |owner: &Name, rtype, ttl, rdata| ReplyRecord {
@@ -71,7 +71,7 @@ pub(super) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyReco
     let default = [b"\x0ahostmaster", apex.as_wire()].concat();
     let mailbox = directive.mailbox.as_ref();
     let mailbox = mailbox.map_or(&default[..], Name::as_wire);
-    // The serial comes with the first version.
+    // The serial is assigned with the first version.
     let fields = [0, refresh, retry, expire, minimum].map(u32::to_be_bytes);
     let soa = [primary.as_wire(), mailbox, fields.as_flattened()].concat();
     let mut records = vec![record(apex, Rtype::SOA, minimum, soa)];
@@ -90,5 +90,5 @@ pub(super) fn records(directive: &SynthesizedZone, apex: &Name) -> Vec<ReplyReco
     records
 }
 
-/// Seconds for which the servers of a zone are kept.
+/// The TTL of the NS records and their addresses, in seconds.
 const NS_TTL: u32 = 300;

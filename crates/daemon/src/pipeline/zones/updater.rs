@@ -1,4 +1,4 @@
-//! Keeps the zones of a block up to date, whoever changes them.
+//! Keeps the zones of a block up to date as their sources, keys and cluster peers change.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -19,20 +19,17 @@ use super::signing::SignerFactory;
 use super::zone_set::ZoneCoverage;
 use crate::builder::{BuilderHandle, TableObserver};
 
-/// The zones of a block at work.
+/// Drives a block's zone assembler from all of its change sources.
 struct ZoneUpdater {
-    /// The zones. Only one task at a time puts them together, for the last one has to
-    /// have seen all changes.
+    /// The assembler. Updates are serialized, so that the last one has seen all changes.
     assembler: Mutex<ZoneAssembler>,
-    /// When the next version is due.
+    /// The time at which the next version is due.
     due: watch::Sender<Option<Instant>>,
-    /// For zones that are served no more.
     tasks: TaskTracker,
-    /// Ends all.
     stop: CancellationToken,
 }
 
-/// Serves zones, and each change of theirs until `stop`.
+/// Serves the assembler's zones, and keeps them updated until `stop` is cancelled.
 pub(super) async fn serve(
     mut assembler: ZoneAssembler,
     secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>,
@@ -66,7 +63,7 @@ pub(super) async fn serve(
             loop {
                 match announcements.recv().await {
                     Ok((member, version)) => updater.on_member_version(&member, &version),
-                    // What was missed is told again.
+                    // Members announce their versions repeatedly, so missed ones arrive again.
                     Err(RecvError::Lagged(_)) => {}
                     Err(RecvError::Closed) => return,
                 }
@@ -85,17 +82,15 @@ pub(super) async fn serve(
                     tokio::time::sleep_until(due).await;
                     updater.on_table_change();
                 }
-                // The sender is here, too.
+                // This cannot fail, because the task also owns the sender.
                 None => drop(is_due.changed().await),
             }
         }
     }));
 }
 
-// === impl Together ===
-
 impl ZoneUpdater {
-    /// Brings the zones up to date after each of some changes.
+    /// Spawns a task that updates the zones whenever `changes` signals.
     fn update_on_change<T: Send + Sync + 'static>(
         self: &Arc<Self>,
         mut changes: watch::Receiver<T>,
@@ -172,7 +167,7 @@ impl ZoneUpdater {
         }
     }
 
-    /// Another member has a version of a zone.
+    /// Handles a zone version announced by another cluster member.
     fn on_member_version(&self, member: &Arc<str>, version: &ZoneVersion) {
         let mut assembler = self.lock();
         assembler.on_member_version(member, version, now().instant);
@@ -180,7 +175,6 @@ impl ZoneUpdater {
         self.on_table_change();
     }
 
-    /// The zones, locked.
     fn lock(&self) -> MutexGuard<'_, ZoneAssembler> {
         self.assembler
             .lock()
@@ -195,7 +189,7 @@ impl TableObserver for ZoneUpdater {
         self.due.send_replace(due);
         drop(assembler);
         if !replaced.is_empty() {
-            // To free a large zone takes time, which no query has: it is freed here.
+            // Freeing a large zone is slow, so do it here and not in the last query that uses it.
             let free = async move {
                 tokio::time::sleep(FREE_DELAY).await;
                 drop(replaced);
@@ -206,17 +200,17 @@ impl TableObserver for ZoneUpdater {
     }
 }
 
-/// How long the first version waits for the serials of the secondaries.
+/// The time that the first version waits for the serials of the secondaries.
 const FIRST_QUERY_WAIT: Duration = Duration::from_secs(1);
 
-/// The first pause before a secondary is queried again. It doubles up to [`LAST_RETRY`].
+/// The initial delay before a secondary is queried again. It doubles up to [`MAX_RETRY_DELAY`].
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 const MAX_RETRY_DELAY: Duration = Duration::from_mins(1);
 
-/// How often serials catch up with the clock: a minute after the start, and then whenever the
-/// uptime has doubled. The last time is after 11 days.
+/// The number of times that serials catch up with the clock: a minute after the start, and then
+/// whenever the uptime has doubled. The last time is after 11 days.
 const CATCH_UP_ROUNDS: u32 = 15;
 
-/// How long after zones were replaced the last query is done with them.
+/// The delay before replaced zones are freed, by which time no query uses them.
 const FREE_DELAY: Duration = Duration::from_secs(1);

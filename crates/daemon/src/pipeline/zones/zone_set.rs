@@ -5,7 +5,7 @@ use std::iter::successors;
 
 use portolan_proto::Name;
 
-/// A set of zones.
+/// A set of zone apexes with fast tests for containment and overlap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ZoneCoverage {
     zones: HashSet<Name>,

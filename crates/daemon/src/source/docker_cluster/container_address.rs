@@ -1,4 +1,4 @@
-//! Addresses of this host that are those of a container.
+//! Detects host addresses that really belong to a container.
 
 use std::net::IpAddr;
 
@@ -8,9 +8,8 @@ use tokio::sync::watch;
 use super::super::host_ips::{AddressReporter, problems};
 use super::PLUGIN;
 
-/// Warns if an address that was found out is that of a container, once an engine
-/// has shown its containers. It is served all the same: whoever runs there may
-/// know better.
+/// Once an engine has synchronized, warns about detected addresses that belong to a container. They
+/// are still served, because the operator may intend that.
 pub(super) async fn warn(
     mut found: watch::Receiver<Vec<IpAddr>>,
     engine: docker::EngineEndpoint,

@@ -1,4 +1,4 @@
-//! Where the engines of a directive are.
+//! Determines the engine endpoints of a `docker-cluster` directive.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,11 +7,11 @@ use anyhow::Context as _;
 use portolan_config as config;
 use portolan_docker as docker;
 
-/// The engine that is watched when nothing else is said.
+/// The engine that is watched if none is configured.
 const DEFAULT_ENDPOINT: &str = "unix:///var/run/docker.sock";
 
-/// The engines of a directive: its own, else `DOCKER_HOST`, else the usual
-/// socket. Each has the name that provenance shows.
+/// Returns the directive's engines, each with its display name: the configured ones, otherwise
+/// `DOCKER_HOST`, otherwise the default socket.
 pub(super) fn endpoints(
     directive: &config::DockerCluster,
 ) -> anyhow::Result<Vec<(Arc<str>, docker::EngineEndpoint)>> {
@@ -45,7 +45,7 @@ pub(super) fn endpoints(
     }
 }
 
-/// The sockets on this machine at which a directive's engines are.
+/// Returns the paths of the Unix sockets among the directive's engines.
 pub(super) fn sockets(directive: &config::DockerCluster) -> Vec<PathBuf> {
     let engines = endpoints(directive).unwrap_or_default();
     let paths = engines.iter().filter_map(|(url, _)| {

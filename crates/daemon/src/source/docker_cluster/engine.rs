@@ -1,4 +1,4 @@
-//! One engine, followed.
+//! Configures and starts the watcher of one container engine.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::super::host_ips::AddressReporter;
 use super::super::inspector::EngineHandle;
 use super::{container_address, names};
 
-/// What the source of an engine is told. Provenance shows the engine by `name`.
+/// Builds the watcher configuration for an engine. `name` identifies the engine in record sources.
 pub(super) fn config(
     directive: &config::DockerCluster,
     name: Arc<str>,
@@ -50,8 +50,8 @@ pub(super) fn config(
     }
 }
 
-/// Follows an engine for as long as the source is there. `detects_host` says that
-/// addresses of this host were found out, which may be those of a container.
+/// Watches an engine for the lifetime of the source. If `detects_host` is set, also checks whether
+/// the detected host addresses belong to a container.
 pub(super) fn start(
     config: docker::DockerConfig,
     detects_host: bool,
@@ -99,8 +99,8 @@ pub(super) fn start(
     (load, handle)
 }
 
-/// Says when the first sync is `over`, served or failed and reported, and when it is
-/// `complete`; then lives on with the source.
+/// Signals `finished` when the first sync is served or has failed, and `complete` when a sync has
+/// succeeded. Then keeps both channels open as long as the source runs.
 async fn note_first_sync(
     mut state: watch::Receiver<InitialSyncState>,
     finished: watch::Sender<bool>,

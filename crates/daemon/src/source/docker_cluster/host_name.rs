@@ -1,4 +1,4 @@
-//! Names of the host itself, beside those of its containers.
+//! Serves the names of the host itself, in addition to those of its containers.
 
 use std::net::IpAddr;
 
@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 use super::super::context::SourceContext;
 
-/// Serves the name of the host, if a directive gives it one, and those that it has as a
-/// server of zones, with its addresses as they change, for as long as the source is there.
+/// Serves the directive's host name and the host's name server names, following its addresses for
+/// the lifetime of the source.
 pub(super) async fn serve(
     directive: &config::DockerCluster,
     servers: &[Name],
@@ -34,7 +34,7 @@ pub(super) async fn serve(
                     .map(RecordRow::placeholder)
                     .collect()
             } else {
-                // The address of a host leads back to its name, and to no other.
+                // The host's addresses resolve back only to its host name.
                 let own = name
                     .iter()
                     .flat_map(|name| rows(name, addresses, ttl, has_reverse));
@@ -47,7 +47,7 @@ pub(super) async fn serve(
     };
     let batches = context.parts.builder.batches();
     let first = batch(&host_ips.borrow_and_update());
-    // A table that is kept no more ends the process.
+    // If the table builder has stopped, the process is exiting anyway.
     drop(batches.send(first).await);
     let follow = async move {
         while host_ips.changed().await.is_ok() {
@@ -59,7 +59,7 @@ pub(super) async fn serve(
     context.parts.tasks.spawn(follow);
 }
 
-/// What is asserted about a host.
+/// Returns the address rows of a host name, and their PTR rows if `has_reverse` is set.
 fn rows(name: &Name, addresses: &[IpAddr], ttl: u32, has_reverse: bool) -> Vec<RecordRow> {
     let mut rows = Vec::new();
     for &address in addresses {

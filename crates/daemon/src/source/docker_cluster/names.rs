@@ -1,4 +1,4 @@
-//! Names that patterns make of what is known of a container.
+//! Names derived from container metadata by patterns.
 
 use portolan_config as config;
 use portolan_docker as docker;
@@ -7,7 +7,8 @@ use portolan_table::LayerId;
 use super::super::layers;
 use crate::translate;
 
-/// The patterns of a directive whose source has that layer, if it has patterns.
+/// Returns the settings for derived names of the source in `layer`, or `None` if the directive has
+/// no patterns.
 pub(super) fn derived(
     directive: &config::DockerCluster,
     layer: LayerId,

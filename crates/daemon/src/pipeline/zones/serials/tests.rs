@@ -7,7 +7,7 @@ const START: u32 = EPOCH + YEAR;
 
 const YEAR: u32 = 365 * 86_400;
 
-/// One process of a primary with `to *`.
+/// Simulates one process of a primary with `to *`.
 struct SimulatedPrimary {
     serials: BlockSerials,
     started: ClockReading,
@@ -83,7 +83,7 @@ fn zone(serial: u32, names: u32) -> Zone {
 fn a_restart_raises_the_serial_even_if_the_local_names_are_gone() {
     for written in [1, 2_026_122_601, START, u32::MAX - YEAR - 9, u32::MAX] {
         let first = SimulatedPrimary::start(START);
-        // Earlier releases counted the changes.
+        // Start from a serial that a change counter could have reached.
         let mut last = written.wrapping_add(100_000);
         for uptime in (2..=20).step_by(2) {
             let serial = first.next(uptime, written, uptime);

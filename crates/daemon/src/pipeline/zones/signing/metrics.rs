@@ -1,4 +1,4 @@
-//! What signing counts.
+//! The metrics of DNSSEC signing.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -11,44 +11,39 @@ use super::lock;
 
 /// The metric families of signing.
 pub(super) struct SigningMetrics {
-    /// Signatures by zone.
+    /// The number of signatures generated, by zone.
     pub(super) signatures: IntCounterVec,
-    /// RRsets whose signatures were kept, by server.
+    /// The number of RRsets whose signatures were cached, by server.
     pub(super) hits: IntCounterVec,
-    /// RRsets whose signatures were not.
+    /// The number of RRsets whose signatures were not cached, by server.
     pub(super) misses: IntCounterVec,
-    /// When the signatures of secondaries expire.
+    /// The expiry times of the signatures sent to secondaries.
     pub(super) expiries: SignatureExpiryGauges,
-    /// Entries of caches, by server.
+    /// The number of signature cache entries, by server.
     entries: IntGaugeVec,
 }
 
-/// The share of one cache in the entries of its server.
+/// One signature cache's contribution to its server's entry gauge, which is withdrawn on drop.
 pub(super) struct CacheEntriesGauge {
-    /// Those of the server.
+    /// The server's total.
     gauge: IntGauge,
-    /// The share.
+    /// This cache's current contribution.
     own: AtomicI64,
 }
 
-/// When the first signature of each zone expires. Clones are the same.
+/// The gauges for the earliest signature expiry of each zone. Clones share their series.
 #[derive(Clone)]
 pub(super) struct SignatureExpiryGauges {
-    /// The times by zone.
     family: IntGaugeVec,
-    /// The series. Several blocks may have one zone.
+    /// The live series. Several blocks may share one zone's series.
     series: Arc<Mutex<BTreeMap<Name, Weak<ExpirySeriesGuard>>>>,
 }
 
-/// The series of a zone, which goes with this.
+/// A guard that removes a zone's expiry series when dropped.
 pub(super) struct ExpirySeriesGuard {
-    /// Its family.
     family: IntGaugeVec,
-    /// The zone.
     labels: [String; 1],
 }
-
-// === impl Families ===
 
 impl SigningMetrics {
     /// Creates the families and adds them to a registry.
@@ -95,7 +90,7 @@ impl SigningMetrics {
         })
     }
 
-    /// The share of a new cache.
+    /// Creates the entry gauge for a new cache.
     pub(super) fn entries(&self, server: &str) -> CacheEntriesGauge {
         CacheEntriesGauge {
             gauge: self.entries.with_label_values(&[server, "signature"]),
@@ -104,10 +99,8 @@ impl SigningMetrics {
     }
 }
 
-// === impl Entries ===
-
 impl CacheEntriesGauge {
-    /// The cache has so many now.
+    /// Sets the number of entries in this cache.
     pub(super) fn set(&self, count: usize) {
         let count = i64::try_from(count).unwrap_or_default();
         self.gauge
@@ -121,10 +114,8 @@ impl Drop for CacheEntriesGauge {
     }
 }
 
-// === impl Expiries ===
-
 impl SignatureExpiryGauges {
-    /// Shows the time of a zone, for as long as somebody has its series.
+    /// Sets a zone's expiry time. The series is exported for as long as a returned guard is alive.
     pub(super) fn set(&self, apex: &Name, time: u32) -> Arc<ExpirySeriesGuard> {
         let (mut series, labels) = (lock(&self.series), [apex.to_string()]);
         self.family.with_label_values(&labels).set(time.into());
@@ -140,11 +131,9 @@ impl SignatureExpiryGauges {
     }
 }
 
-// === impl Expiry ===
-
 impl Drop for ExpirySeriesGuard {
     fn drop(&mut self) {
-        // Only a series that is not there cannot be removed.
+        // Removal fails only if the series does not exist.
         drop(self.family.remove_label_values(&self.labels));
     }
 }

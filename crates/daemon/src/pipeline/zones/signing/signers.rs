@@ -1,4 +1,4 @@
-//! Which signer each zone of a block has.
+//! Creates the signer for each zone of a block.
 
 use std::sync::Arc;
 
@@ -14,23 +14,19 @@ use tracing::error;
 use crate::dnssec::PRESIGNED;
 use crate::pipeline::zones::problems;
 
-/// Makes the signers of a block's zones.
+/// A factory for the signers of a block's zones.
 pub(crate) struct SignerFactory {
-    /// Which zones are signed.
+    /// The directive, which selects the zones to sign.
     dnssec: Dnssec,
-    /// How they are.
     policy: SigningPolicy,
-    /// The keys, told anew whenever signers may differ.
+    /// The keys, sent again whenever the signers may need to change.
     keys: watch::Receiver<Vec<Arc<ZoneKey>>>,
     /// Counts signatures by zone.
     signatures: IntCounterVec,
     reporter: ProblemReporter,
 }
 
-// === impl Signers ===
-
 impl SignerFactory {
-    /// Those of a directive.
     pub(super) fn new(
         dnssec: Dnssec,
         policy: SigningPolicy,
@@ -46,17 +42,18 @@ impl SignerFactory {
         }
     }
 
-    /// Whether signers may differ since this was last asked.
+    /// Returns whether the signers may have changed since the last call.
     pub(crate) fn take_change(&mut self) -> bool {
         self.keys.borrow_and_update().has_changed()
     }
 
-    /// Notices of such changes.
+    /// Returns a receiver that signals when the signers may have changed.
     pub(crate) fn changes(&self) -> watch::Receiver<Vec<Arc<ZoneKey>>> {
         self.keys.clone()
     }
 
-    /// What signs a zone now; `None` if it is served as it is.
+    /// Creates the current signer for a zone. Returns `None` if the zone is not covered by the
+    /// directive or is already signed.
     pub(crate) fn signer_for(&self, zone: &Zone, now: u32) -> Option<Arc<Signer>> {
         let apex = zone.apex();
         if !self.dnssec.covers(apex) {

@@ -1,5 +1,4 @@
-//! Versions with all their signatures, for secondaries. Queries and changes of names never wait
-//! for them.
+//! Builds fully signed zone versions for secondaries. Queries and name changes never wait for this.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,19 +15,15 @@ use super::lock;
 use super::metrics::{ExpirySeriesGuard, SignatureExpiryGauges};
 use crate::dnssec::now;
 
-/// The last signed versions of a block's zones. They outlast a reload, as serials do: one serial
-/// must not stand for two sets of signatures.
+/// The last signed versions of a block's zones. Like serials, they survive a reload, because one
+/// serial must not identify two sets of signatures.
 pub(super) struct SignedVersions {
-    /// The versions by apex.
     last: Mutex<BTreeMap<Name, (SignedZone, Arc<ExpirySeriesGuard>)>>,
-    /// Shows when their signatures expire.
+    /// The gauges for the expiry of the signatures.
     expiries: SignatureExpiryGauges,
 }
 
-// === impl Versions ===
-
 impl SignedVersions {
-    /// There are none yet.
     pub(super) fn new(expiries: SignatureExpiryGauges) -> Self {
         Self {
             last: Mutex::default(),
@@ -36,7 +31,8 @@ impl SignedVersions {
         }
     }
 
-    /// Hands each of `versions` on, signed where a zone is `within` those that are transferred.
+    /// Publishes each new version to `transferred`, after signing the zones that lie below a name
+    /// in `within`.
     pub(super) async fn run(
         self: Arc<Self>,
         within: Arc<[Name]>,
@@ -59,8 +55,8 @@ impl SignedVersions {
         }
     }
 
-    /// The zones with their signatures. One that cannot be signed is withheld, so that
-    /// secondaries keep the copy that they have.
+    /// Returns the zones with all their signatures. A zone that cannot be signed is withheld, so
+    /// that secondaries keep their current version.
     fn sign(&self, zones: &ZoneMap, within: &[Name], stop: &CancellationToken) -> ZoneMap {
         let (mut last, mut all) = (lock(&self.last), withheld(zones));
         last.retain(|apex, _| all.unavailable_reason(apex).is_some());
@@ -79,7 +75,7 @@ impl SignedVersions {
     }
 }
 
-/// The zones, of which those that lack their signatures are not ready.
+/// Returns a copy of `zones` in which those that still need signing are marked as not ready.
 fn withheld(zones: &ZoneMap) -> ZoneMap {
     let mut all = zones.clone();
     for (apex, zone) in zones.iter() {
