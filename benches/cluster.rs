@@ -1,10 +1,9 @@
-//! How several servers share names: how fast, and how they take what a home
-//! network does to them.
+//! A benchmark of how fast cluster members share names, and how they cope with the failures of a
+//! home network.
 //!
-//! Each experiment is tried again and again; reported are the median and the
-//! worst of the tries beside the bar that it has to keep, and how many answers
-//! were wrong. Answers are asked for over DNS. Servers are real processes, on
-//! loopback addresses or on hosts in a network of their own, which needs root.
+//! Each experiment is repeated. The report shows the median and the worst time next to the target,
+//! and the number of wrong answers. Answers are checked over DNS. The servers are real processes,
+//! on loopback addresses or in network namespaces, which need root.
 
 #![expect(
     clippy::print_stdout,
@@ -38,7 +37,6 @@ use crate::experiment::ClusterExperiment;
 use crate::options::QueryBenchOptions;
 use crate::report::ExperimentReport;
 
-/// Runs what the arguments ask for.
 fn main() -> ExitCode {
     match QueryBenchOptions::parse(std::env::args().skip(1)) {
         Ok(options) if run(&options) => ExitCode::SUCCESS,
@@ -50,7 +48,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the experiments; tells whether every bar was kept.
+/// Runs the selected experiments and returns whether all targets were met.
 fn run(options: &QueryBenchOptions) -> bool {
     report::describe();
     println!("{} rounds of each experiment", options.rounds);
@@ -61,7 +59,7 @@ fn run(options: &QueryBenchOptions) -> bool {
             continue;
         }
         let mut report = ExperimentReport::new(experiment);
-        // What fails is told, and the next one is tried.
+        // Report a failure and continue with the next experiment.
         if let Err(error) = experiment.run(options.rounds, &mut report) {
             report.fail(&error);
         }

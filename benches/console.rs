@@ -1,8 +1,8 @@
-//! What the console costs: its pages with 100,000 names and ten members beside those with ten
-//! names, and queries while a page and `top` are open beside queries without them.
+//! A benchmark of the console's cost. It compares page times with ten names and with 100,000 names
+//! on ten members, and query performance with and without an open page and `top`.
 //!
-//! `--binary PATH` measures another program, such as that of the image. `sizes` or `watched`
-//! runs one of the two parts.
+//! `--binary PATH` measures another binary, such as the one in the image. `sizes` or `watched` runs
+//! only that part.
 
 #![expect(
     clippy::print_stdout,
@@ -23,20 +23,19 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use anyhow::bail;
 
-/// Prints the measurements.
 fn main() -> anyhow::Result<()> {
     let mut binary = PathBuf::from(env!("CARGO_BIN_EXE_portolan"));
     let (mut arguments, mut only) = (env::args().skip(1), None);
     while let Some(argument) = arguments.next() {
         match &*argument {
-            // `cargo bench` adds this one to what it is given.
+            // `cargo bench` appends `--bench` to the arguments.
             "--bench" => {}
             "--binary" => binary = fs::canonicalize(arguments.next().context("which binary?")?)?,
             "sizes" | "watched" => only = Some(argument),
             _ => bail!("usage: console [--binary PATH] [sizes|watched]"),
         }
     }
-    // For the fake engines.
+    // The fake engines need a runtime.
     let runtime = tokio::runtime::Runtime::new()?;
     let _entered = runtime.enter();
     println!("{}", binary.display());
@@ -49,7 +48,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The lower quartile, the median and the upper quartile.
+/// Returns the lower quartile, the median and the upper quartile.
 fn quartiles(mut values: Vec<f64>) -> [f64; 3] {
     values.sort_by(f64::total_cmp);
     [1, 2, 3].map(|quarters| values[values.len() * quarters / 4])

@@ -1,11 +1,9 @@
-//! What it costs the server that 1,000 containers start: with names from labels, and
-//! with names by patterns.
+//! A benchmark of the CPU cost of 1,000 container starts, with names from labels and from patterns.
 //!
-//! A server for each way to name them follows a fake engine of its own. The same
-//! container starts in all engines, then the next one, so that whatever disturbs the
-//! machine disturbs all servers. Only the ratio within a round counts; the median over all
-//! rounds is beside the bar. `--binary PATH` measures another program, `--rounds N` is how
-//! often.
+//! Each naming scheme has its own server and fake engine. Each container starts in all engines
+//! before the next one, so that noise on the machine affects all servers equally. Only the ratio
+//! within a round is used; the report shows its median next to the target. `--binary PATH` measures
+//! another binary, and `--rounds N` sets the number of rounds.
 
 use std::env;
 use std::fs;
@@ -26,20 +24,18 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
 use tempfile::TempDir;
 
-/// How many containers start.
+/// The number of containers to start.
 const CONTAINERS: u32 = 1_000;
 
-/// Between two of them; nobody starts a thousand at once.
+/// The pause between two container starts, since real containers do not start all at once.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// How many rounds there are, unless told otherwise.
 const DEFAULT_ROUNDS: usize = 15;
 
-/// What starting them may cost in terms of what it costs with labels alone.
+/// The highest acceptable cost, relative to the cost with labels alone.
 const MAX_COST_RATIO: f64 = 1.1;
 
-/// The ways to name containers, the one to compare with first: what they are called, their
-/// properties, and the end of the names.
+/// The naming schemes to measure. The first is the baseline.
 const SCHEMES: [NamingScheme; 4] = [
     NamingScheme {
         title: "labels alone",
@@ -67,20 +63,19 @@ const SCHEMES: [NamingScheme; 4] = [
     },
 ];
 
-/// A way to name containers.
+/// A `docker-cluster` configuration that gives containers their names.
 struct NamingScheme {
-    /// What it is called.
+    /// The label in the report.
     title: &'static str,
-    /// Its properties of `docker-cluster`.
+    /// The `docker-cluster` properties.
     properties: &'static str,
-    /// What the names end in.
+    /// The suffix of the generated names.
     end: &'static str,
-    /// Whether it has to keep the bar.
+    /// Whether `MAX_COST_RATIO` applies.
     has_bar: bool,
 }
 
-/// How containers that run already are named, when it counts how soon that is done: each is
-/// inspected.
+/// The naming scheme for the startup measurement. It requires inspecting each container.
 const INSPECTED: NamingScheme = NamingScheme {
     title: "variables",
     properties: "names_of nginx-proxy",
@@ -88,38 +83,33 @@ const INSPECTED: NamingScheme = NamingScheme {
     has_bar: true,
 };
 
-/// How long it may take until the names of all containers are there, for a server that is
-/// started when they run already.
+/// The target for the time until a new server has the names of all running containers.
 const MAX_STARTUP_TIME: Duration = Duration::from_secs(2);
 
-/// A server and its engine.
+/// A server under measurement, with its fake Docker Engine.
 struct MeasuredServer {
-    /// The server.
     process: TestProcess,
-    /// Where it listens.
     address: SocketAddr,
-    /// The engine.
     engine: FakeDocker,
-    /// Where that listens.
+    /// The directory of the engine's socket.
     _directory: TempDir,
 }
 
-/// What arguments ask for.
+/// The command-line options of the container benchmark.
 struct ContainerBenchOptions {
-    /// The program to measure.
+    /// The binary to measure.
     binary: PathBuf,
-    /// How many rounds.
     rounds: usize,
 }
 
-/// Prints the measurements. Fails if a bar is missed.
+/// Prints the measurements, and fails if a target is missed.
 #[expect(
     clippy::print_stdout,
     reason = "a benchmark reports on standard output"
 )]
 fn main() -> anyhow::Result<ExitCode> {
     let options = ContainerBenchOptions::parse(env::args().skip(1))?;
-    // The engines'.
+    // The fake engines need a runtime.
     let runtime = tokio::runtime::Runtime::new()?;
     let _entered = runtime.enter();
     let rounds = (0..options.rounds).map(|_| round(&options.binary));
@@ -157,8 +147,7 @@ fn main() -> anyhow::Result<ExitCode> {
     })
 }
 
-/// Starts all containers once. Gives the processor time that this takes for each way, in
-/// milliseconds.
+/// Starts all containers once, and returns the CPU time for each naming scheme in milliseconds.
 fn round(binary: &PathBuf) -> anyhow::Result<Vec<f64>> {
     let sites = SCHEMES
         .iter()
@@ -181,8 +170,8 @@ fn round(binary: &PathBuf) -> anyhow::Result<Vec<f64>> {
     Ok(spent.collect())
 }
 
-/// Starts a server when all containers run. Gives the time until it has all names in their
-/// variables, in milliseconds.
+/// Starts a server while all containers are running, and returns the milliseconds until it serves
+/// all their names.
 fn start(binary: &PathBuf) -> anyhow::Result<f64> {
     let started = process::clock();
     let site = MeasuredServer::start(binary, &INSPECTED, CONTAINERS)?;
@@ -192,7 +181,7 @@ fn start(binary: &PathBuf) -> anyhow::Result<f64> {
     Ok(started.elapsed().as_secs_f64() * 1_000.0)
 }
 
-/// A container as Compose makes it, with a label and a variable for its name.
+/// Returns a container as Compose creates it, with its name in both a label and a variable.
 fn container(number: u32) -> FakeContainer {
     let service = format!("service-{number}");
     let mut container = FakeContainer::new(
@@ -218,18 +207,15 @@ fn container(number: u32) -> FakeContainer {
     container.with_variable(&format!("VIRTUAL_HOST={service}.{}", INSPECTED.end))
 }
 
-/// The value in the middle.
 fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_unstable_by(f64::total_cmp);
     values[values.len() / 2]
 }
 
-// === impl Site ===
-
 impl MeasuredServer {
-    /// A server that names containers one way, and has seen the first one. That, and as many
-    /// others, run already.
+    /// Starts a server for a naming scheme, with `others` + 1 containers already running, and waits
+    /// until it serves the first.
     fn start(binary: &PathBuf, scheme: &NamingScheme, others: u32) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
@@ -256,14 +242,14 @@ impl MeasuredServer {
         Ok(site)
     }
 
-    /// Waits until a name is known.
+    /// Waits until `name` resolves.
     fn await_name(&self, name: &str) -> anyhow::Result<()> {
         let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
         let is_known = || {
             let response = client.query(name, RecordType::A).ok()?;
             (!response.answers.is_empty()).then_some(())
         };
-        // Not `wait_for`, whose rests would be measured.
+        // Avoid `wait_for`, whose pauses would distort the measurement.
         let begin = process::clock();
         while is_known().is_none() {
             if begin.elapsed() > process::TEST_TIMEOUT {
@@ -275,16 +261,13 @@ impl MeasuredServer {
     }
 }
 
-// === impl Options ===
-
 impl ContainerBenchOptions {
-    /// Reads the command line.
     fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let mut options = Self {
             binary: env!("CARGO_BIN_EXE_portolan").into(),
             rounds: DEFAULT_ROUNDS,
         };
-        // `cargo bench` adds this one to what it is given.
+        // `cargo bench` appends `--bench` to the arguments.
         let mut arguments = arguments.filter(|argument| argument != "--bench");
         while let Some(option) = arguments.next() {
             let value = arguments.next().context("an option without a value")?;

@@ -1,5 +1,6 @@
-//! What signatures cost. `--binary PATH` measures another program, `--before PATH` compares what
-//! is not signed with an earlier one, and `--quick` only tries the benchmark out.
+//! A benchmark of the cost of DNSSEC signing. `--binary PATH` measures another binary,
+//! `--before PATH` compares unsigned answers with an earlier binary, and `--quick` only smoke-tests
+//! the benchmark.
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
@@ -31,17 +32,15 @@ use portolan_testkit::process::pause;
 
 use keys::Key;
 
-/// A server with the zone `example.org`, and with names of `example.net` in no zone.
+/// A server with the zone `example.org`, and with `example.net` names that are in no zone.
 struct MeasuredServer {
-    /// Its process.
     process: TestProcess,
-    /// Where it answers.
     addr: SocketAddr,
-    /// The port of its metrics.
+    /// The metrics port.
     metrics: u16,
 }
 
-/// Queries that are sent together.
+/// The number of queries that are sent together.
 const BATCH: usize = 32;
 
 fn main() -> anyhow::Result<()> {
@@ -84,7 +83,7 @@ fn main() -> anyhow::Result<()> {
     containers(&binary, &dnssec)
 }
 
-/// Processor time of an answer at two servers: the medians of rounds that take turns.
+/// Compares the median CPU time per answer of two servers over alternating rounds.
 fn compare(servers: [&MeasuredServer; 2], pattern: &str) -> anyhow::Result<String> {
     let queries = (0..scaled(20_000))
         .map(|n| query(&pattern.replace('#', &(n * 7 % 1_000).to_string())).encode());
@@ -94,7 +93,7 @@ fn compare(servers: [&MeasuredServer; 2], pattern: &str) -> anyhow::Result<Strin
         for (server, times) in servers.iter().zip(&mut times) {
             let before = server.process.processor_time()?;
             server.send_queries(&queries)?;
-            // The time of a thread is brought up to date when it sleeps.
+            // The kernel updates a thread's CPU time when the thread sleeps.
             pause(Duration::from_millis(2));
             times.push(server.process.processor_time()?.saturating_sub(before));
         }
@@ -108,7 +107,8 @@ fn compare(servers: [&MeasuredServer; 2], pattern: &str) -> anyhow::Result<Strin
     ))
 }
 
-/// What 10,000 unknown names a second do to the signatures and to other answers.
+/// Measures how 10,000 unknown names per second affect the signature count and the latency of other
+/// answers.
 fn flood(server: &MeasuredServer) -> anyhow::Result<String> {
     let (client, known) = (DnsClient::udp(server.addr), query("n1.example.org"));
     let probe = || {
@@ -149,7 +149,8 @@ fn flood(server: &MeasuredServer) -> anyhow::Result<String> {
     ))
 }
 
-/// How long a large zone takes to be signed, and then a container to be answered.
+/// Measures the time to sign a large zone, and then the time from a container's start to its signed
+/// answer.
 fn containers(binary: &str, dnssec: &str) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let (_entered, directory) = (runtime.enter(), tempfile::tempdir()?);
@@ -196,10 +197,8 @@ fn containers(binary: &str, dnssec: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-// === impl Server ===
-
 impl MeasuredServer {
-    /// Starts one with further directives, and so many names in the zone.
+    /// Starts a server with the directives `lines` and `names` names in the zone.
     fn start(binary: &str, lines: &str, names: u32) -> anyhow::Result<Self> {
         let (port, metrics) = (free_port(), free_port());
         let corefile = format!(
@@ -240,7 +239,7 @@ impl MeasuredServer {
         Ok(())
     }
 
-    /// How many signatures it has made.
+    /// Returns the number of signatures created so far.
     fn signatures(&self) -> anyhow::Result<f64> {
         let (mut stream, mut text) = (
             TcpStream::connect(("127.0.0.1", self.metrics))?,
@@ -252,12 +251,12 @@ impl MeasuredServer {
     }
 }
 
-/// A query for an address with its signatures.
+/// Returns an A query with the DO bit.
 fn query(name: &str) -> Query {
     Query::new(name, RecordType::A).dnssec_ok(true)
 }
 
-/// The median and the 99th percentile.
+/// Returns the median and the 99th percentile.
 fn percentiles(mut times: Vec<Duration>) -> [Duration; 2] {
     times.sort();
     [50, 99].map(|percent| {
@@ -268,7 +267,7 @@ fn percentiles(mut times: Vec<Duration>) -> [Duration; 2] {
     })
 }
 
-/// A number of repetitions, or few of them with `--quick`.
+/// Returns `count`, or a fiftieth of it with `--quick`.
 fn scaled(count: u32) -> u32 {
     if std::env::args().any(|it| it == "--quick") {
         count / 50

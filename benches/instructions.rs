@@ -1,7 +1,7 @@
-//! The instructions that a query takes in user space, as callgrind counts them. They hardly depend
-//! on what else the machine does. `--binary PATH,...` compares these programs with the first.
+//! A benchmark of the user-space instructions per query, counted by callgrind and thus nearly
+//! independent of machine load. `--binary PATH,...` compares several binaries with the first.
 //!
-//! A server runs twice, with few queries and with many: the difference leaves its start out.
+//! Each server runs twice, with few and with many queries. The difference excludes startup.
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
@@ -20,19 +20,18 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
 
-/// What is asked.
+/// A pattern of queries whose instruction count is measured.
 struct QueryPattern {
-    /// What the table calls it.
+    /// The label in the result table.
     title: &'static str,
-    /// The zone of the names: the server has those of `local.example`.
+    /// The zone of the queried names. Those in `local.example` are local.
     zone: &'static str,
-    /// Whether no name is asked twice.
+    /// Whether every query uses a new name.
     is_new: bool,
-    /// Queries that arrive together.
+    /// The number of queries that arrive together.
     together: usize,
 }
 
-/// What is measured.
 const LOADS: [QueryPattern; 4] = [
     QueryPattern {
         title: "a local name, alone",
@@ -60,10 +59,10 @@ const LOADS: [QueryPattern; 4] = [
     },
 ];
 
-/// Names that are asked again and again.
+/// The number of names that are queried repeatedly.
 const NAMES: usize = 1_024;
 
-/// Queries of the short run and of the long one.
+/// The query counts of the short run and the long run.
 const RUNS: [usize; 2] = [NAMES, 9 * NAMES];
 
 fn main() -> anyhow::Result<()> {
@@ -86,7 +85,8 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The instructions of a server from its start to its end, with so many queries.
+/// Returns the instructions that a server executes from start to exit when it answers `queries`
+/// queries.
 fn count(
     binary: &str,
     upstream: SocketAddr,
@@ -113,7 +113,7 @@ fn count(
     Ok(total.context("callgrind tells no total")?.parse()?)
 }
 
-/// Starts a server under callgrind, and gives a socket that is connected to it.
+/// Starts a server under callgrind, and returns it with a connected socket.
 fn start(binary: &str, upstream: SocketAddr) -> anyhow::Result<(TestProcess, UdpSocket)> {
     let binary = std::fs::canonicalize(binary).with_context(|| format!("no program {binary}"))?;
     let (port, metrics) = (free_port(), free_port());
@@ -135,8 +135,8 @@ fn start(binary: &str, upstream: SocketAddr) -> anyhow::Result<(TestProcess, Udp
     Ok((server, socket))
 }
 
-/// Sends queries, and checks that each gets one address. Several wait in the socket of the stopped
-/// server, so that it reads them together.
+/// Sends queries and checks that each gets one address. For a batch the server is stopped while
+/// they are sent, so that it reads them together.
 fn send_queries(
     server: &TestProcess,
     socket: &UdpSocket,

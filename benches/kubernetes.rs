@@ -1,5 +1,5 @@
-//! What 5,000 objects of Kubernetes cost, and how soon a change is answered.
-//! `--binary PATH` measures another program.
+//! A benchmark of the cost of 5,000 Kubernetes objects and of the latency of changes.
+//! `--binary PATH` measures another binary.
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
@@ -14,10 +14,9 @@ use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress
 use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
 use serde_json::{Value, json};
 
-/// How many objects there are.
 const OBJECTS: u32 = 5_000;
 
-/// How many addresses they take turns with; each has a Gateway.
+/// The number of addresses that the objects rotate through. Each has a Gateway.
 const ADDRESSES: u32 = 32;
 
 fn main() -> anyhow::Result<()> {
@@ -63,7 +62,7 @@ fn main() -> anyhow::Result<()> {
         api.put(&object);
         await_answer(&client, n, 1)?;
         times.push(sent.elapsed());
-        // Some changes follow the one before at once.
+        // Some changes follow the previous one immediately.
         pause(Duration::from_millis((n % 30).into()));
     }
     times.sort();
@@ -87,7 +86,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An Ingress, a Service or a route of 3 kB, as objects are with what tools note in them.
+/// Returns an Ingress, Service or route of 3 kB, which is typical with the metadata that tools add.
 fn object(n: u32, round: u32) -> Value {
     let (name, host) = (
         format!("team-{}/application-{n}", n % 50),
@@ -110,12 +109,12 @@ fn object(n: u32, round: u32) -> Value {
         )
 }
 
-/// The address of a round.
+/// Returns the address that objects have in `round`.
 fn address(round: u32) -> String {
     format!("192.0.2.{}", round + 1)
 }
 
-/// Starts a server with a directive.
+/// Starts a server with `directive`.
 fn start(api: &FakeKubernetes, directive: &str) -> anyhow::Result<(TestProcess, DnsClient)> {
     let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
     let binary = binary.unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
@@ -133,7 +132,7 @@ fn start(api: &FakeKubernetes, directive: &str) -> anyhow::Result<(TestProcess, 
     ))
 }
 
-/// Waits until an object has the address of a round.
+/// Waits until object `n` resolves to the address of `round`.
 fn await_answer(client: &DnsClient, n: u32, round: u32) -> anyhow::Result<()> {
     let (began, name) = (clock(), format!("n{n}.example.org"));
     while !client
@@ -151,13 +150,12 @@ fn await_answer(client: &DnsClient, n: u32, round: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Resident memory in MB, once replaced snapshots are freed.
+/// Returns resident memory in MB, after waiting for replaced snapshots to be freed.
 fn resident(server: &TestProcess) -> anyhow::Result<f64> {
     pause(Duration::from_secs(2));
     server.resident_kib().map(megabytes)
 }
 
-/// KiB as MB.
 fn megabytes(kib: u64) -> f64 {
     kib as f64 * 0.001_024
 }

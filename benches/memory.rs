@@ -1,12 +1,9 @@
-//! What the server takes of the memory when everything comes at once: a
-//! million names that are asked for once, a thousand connections, answers of
-//! 60,000 octets, upstreams that say nothing.
+//! A benchmark of memory use under combined load: a million unique names, a thousand connections,
+//! 60,000-byte answers and silent upstreams.
 //!
-//! One server takes all phases in turn, and then together, with the default
-//! bounds and the default cache, and without a limit that the system sets.
-//! Reported are the most memory that was resident in each phase and what is
-//! left of it afterwards, beside the bar, and what became of every question.
-//! Everything stays on loopback.
+//! One server goes through all phases in turn and then all at once, with the default limits and
+//! cache and without a system memory limit. The report shows the peak and remaining resident memory
+//! of each phase next to the target, and the outcome of every query. All traffic stays on loopback.
 
 #![expect(
     clippy::print_stdout,
@@ -42,11 +39,9 @@ use crate::options::QueryBenchOptions;
 use crate::phase::LoadPhase;
 use crate::server::MeasuredServer;
 
-/// Files that this process has open: a thousand connections, at both of its
-/// ends, and what else there is.
+/// The open-file limit for this process: both ends of a thousand connections, plus other files.
 const OPEN_FILES: u64 = 4_096;
 
-/// Runs what the arguments ask for.
 fn main() -> ExitCode {
     let result =
         QueryBenchOptions::parse(std::env::args().skip(1)).and_then(|options| run(&options));
@@ -60,7 +55,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the phases; tells whether the bar was kept in each.
+/// Runs the selected phases and returns whether each met the target.
 fn run(options: &QueryBenchOptions) -> anyhow::Result<bool> {
     allow_open_files(OPEN_FILES)?;
     report::describe(&options.binary);

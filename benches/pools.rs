@@ -1,5 +1,5 @@
-//! What 10,000 targets with a TCP check cost, and what local answers notice of them.
-//! `--binary PATH` measures another program, `--seconds N` for another time than 30 s.
+//! A benchmark of the cost of 10,000 targets with TCP checks, and of their effect on local answers.
+//! `--binary PATH` measures another binary, and `--seconds N` changes the duration from 30 s.
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
@@ -68,7 +68,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Accepts connections at all loopback addresses, and counts them.
+/// Accepts and counts connections on all addresses. Returns the port and the counter.
 fn listen() -> anyhow::Result<(u16, Arc<AtomicU32>)> {
     let (socket, port, probes) = (
         TcpSocket::new_v4()?,
@@ -86,7 +86,8 @@ fn listen() -> anyhow::Result<(u16, Arc<AtomicU32>)> {
     Ok((port, probes))
 }
 
-/// Starts a server with `pools` of `size` targets. The checks of `silent` pools get no answer.
+/// Starts a server with `pools` pools of `size` targets each. The checks of `silent` of the pools
+/// get no response.
 fn start(
     pools: u32,
     size: u32,
@@ -119,7 +120,7 @@ fn start(
     Ok((server, DnsClient::udp(dns)))
 }
 
-/// The value of an option.
+/// Returns the value of the command-line option `name`.
 fn option(name: &str) -> Option<String> {
     std::env::args().skip_while(|it| it != name).nth(1)
 }

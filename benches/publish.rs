@@ -1,5 +1,6 @@
-//! How soon a container has its record at BIND, Knot DNS and PowerDNS, and what 10,000 names
-//! cost. `--binary PATH` measures another program, `--many` only the latter.
+//! A benchmark of how soon a container's record reaches BIND, Knot DNS and PowerDNS, and of the
+//! cost of 10,000 names. `--binary PATH` measures another binary, and `--many` runs only the second
+//! part.
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
@@ -28,7 +29,7 @@ use peer::Kind;
 use peer::Peer;
 use peer::SECRET;
 
-/// So many containers start, and a tenth of them stop.
+/// The number of containers to start. Every tenth is also stopped.
 const STARTS: usize = 100;
 
 fn main() -> anyhow::Result<()> {
@@ -49,7 +50,8 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// From the start of a container to its record, and from its end to none.
+/// Measures the time from a container's start to its record, and from its removal to the record's
+/// deletion.
 fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
     let _server = start(engine, Some(peer))?;
     let (mut starts, mut stops) = (Vec::new(), Vec::new());
@@ -78,7 +80,8 @@ fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
     ))
 }
 
-/// Time to publish 10,000 names, and the memory beyond that of a server which only answers them.
+/// Measures the time to publish 10,000 names, and the extra memory compared with a server that only
+/// serves them.
 fn many_names(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
     for id in 0..200 {
         let names: Vec<_> = (0..50).map(|n| format!("n{n}-{id}.example.org")).collect();
@@ -120,12 +123,12 @@ fn many_names(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
     ))
 }
 
-/// A container whose names are answered and published.
+/// Returns a container whose names are both served and published.
 fn container(id: &str, names: &str) -> FakeContainer {
     FakeContainer::new(id, "joyride.host.name", names).with("portolan.publish", "true")
 }
 
-/// Starts a server, which may publish at a peer.
+/// Starts a server that publishes to `peer`, if given.
 fn start(engine: &FakeDocker, peer: Option<&Peer>) -> anyhow::Result<TestProcess> {
     let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
     let binary = binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_portolan"));
@@ -145,7 +148,7 @@ fn start(engine: &FakeDocker, peer: Option<&Peer>) -> anyhow::Result<TestProcess
         .start()
 }
 
-/// How long it takes until something holds.
+/// Returns the time until `holds` returns true. Fails after two minutes.
 fn time_until(holds: impl Fn() -> anyhow::Result<bool>) -> anyhow::Result<Duration> {
     let begin = clock();
     while !holds()? {

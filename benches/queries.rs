@@ -1,11 +1,12 @@
-//! Queries a second, and what one costs, beside other servers of the machine.
+//! A benchmark of query throughput and CPU cost per query, compared with other DNS servers on the
+//! machine.
 //!
-//! Each scenario starts the servers with the same names, then asks them one
-//! after another, round after round, so that a noisy moment meets all of them. Reported are medians over the rounds. What a query costs is
-//! the processor time of the server's processes, divided by the responses; it
-//! does not count what others do meanwhile, and is the figure to compare.
+//! Each scenario starts all servers with the same names and loads them in turn, round after round,
+//! so that noise affects them equally. The report shows medians over the rounds. The cost of a
+//! query is the CPU time of the server's processes divided by the number of responses. It excludes
+//! other activity on the machine, and is the number to compare.
 //!
-//! Everything stays on loopback. Servers that are not installed are left out.
+//! All traffic stays on loopback. Servers that are not installed are skipped.
 
 #![expect(
     clippy::print_stdout,
@@ -56,7 +57,6 @@ use crate::options::QueryBenchOptions;
 use crate::options::RunMode;
 use crate::scenario::QueryScenario;
 
-/// Runs what the arguments ask for.
 fn main() -> ExitCode {
     let result = match QueryBenchOptions::parse(std::env::args().skip(1)) {
         Ok(RunMode::Echo(address, workers)) => echo::run(address, workers),
@@ -73,7 +73,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Measures the scenarios.
+/// Runs the selected scenarios and prints the results.
 fn measure(options: &QueryBenchOptions) -> anyhow::Result<()> {
     let mut machine = machine::describe();
     let builds = options.builds.iter();

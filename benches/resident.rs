@@ -1,9 +1,9 @@
-//! How much memory the server takes: with hardly a name, with 10,000 and with
-//! 100,000, from a hosts file and from containers of a fake engine.
+//! A benchmark of resident memory with 10, 10,000 and 100,000 names, from a hosts file and from the
+//! containers of a fake engine.
 //!
-//! Each server is asked before it is looked at, so that what answers take is
-//! there, and a second after the last change, so that what the change took is
-//! gone. `--binary PATH` measures another program, such as that of the image.
+//! Each server is queried before it is measured, so that memory for answering is included, and is
+//! left to settle after the last change, so that temporary memory is freed. `--binary PATH`
+//! measures another binary, such as the one in the image.
 
 use std::env;
 use std::fs;
@@ -23,14 +23,13 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
 use tempfile::TempDir;
 
-/// Prints the measurements.
 #[expect(
     clippy::print_stdout,
     reason = "a benchmark reports on standard output"
 )]
 fn main() -> anyhow::Result<()> {
     let binary = binary(env::args().skip(1))?;
-    // The engine's.
+    // The fake engine needs a runtime.
     let runtime = tokio::runtime::Runtime::new()?;
     let _entered = runtime.enter();
     println!("{}, MiB", binary.display());
@@ -59,9 +58,9 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The program to measure.
+/// Returns the path of the binary to measure.
 fn binary(arguments: impl Iterator<Item = String>) -> anyhow::Result<PathBuf> {
-    // `cargo bench` adds this one to what it is given.
+    // `cargo bench` appends `--bench` to the arguments.
     let mut arguments = arguments.filter(|argument| argument != "--bench");
     match (arguments.next().as_deref(), arguments.next()) {
         (None, _) => Ok(env!("CARGO_BIN_EXE_portolan").into()),
@@ -72,36 +71,29 @@ fn binary(arguments: impl Iterator<Item = String>) -> anyhow::Result<PathBuf> {
     }
 }
 
-/// A server at work.
+/// A running server whose memory is measured.
 struct MeasuredServer {
-    /// Its process.
     process: TestProcess,
-    /// Where it listens.
     address: SocketAddr,
 }
 
-/// A server that reads a hosts file.
+/// A measured server whose names come from a hosts file.
 struct HostsFileServer {
-    /// The server.
     server: MeasuredServer,
-    /// What the file says.
+    /// The initial contents of the hosts file.
     text: String,
 }
 
-/// A server that knows containers.
+/// A measured server whose names come from the containers of a fake engine.
 struct ContainerServer {
-    /// The server.
     server: MeasuredServer,
-    /// Their engine.
     _engine: FakeDocker,
-    /// Where it listens.
+    /// The directory of the engine's socket.
     _directory: TempDir,
 }
 
-// === impl Hosts ===
-
 impl HostsFileServer {
-    /// One that has read that many names.
+    /// Starts a server and waits until it has loaded `names` names.
     fn start(binary: &PathBuf, names: u32) -> anyhow::Result<Self> {
         let lines = (0..names).map(|number| format!("{} {}\n", address(number), owner(number)));
         let text: String = lines.collect();
@@ -110,7 +102,7 @@ impl HostsFileServer {
         Ok(Self { server, text })
     }
 
-    /// Has it read the file again, with a name more than the first time.
+    /// Rewrites the file with one extra name, and waits until the server has reloaded it.
     fn change(&self, number: u32) -> anyhow::Result<()> {
         let name = format!("more{number}.example.org");
         let file = self.server.process.directory().join("hosts.txt");
@@ -119,10 +111,8 @@ impl HostsFileServer {
     }
 }
 
-// === impl Containers ===
-
 impl ContainerServer {
-    /// One whose containers have that many names.
+    /// Starts a server and waits until it has `names` names from containers.
     fn start(binary: &PathBuf, names: u32) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
@@ -146,10 +136,8 @@ impl ContainerServer {
     }
 }
 
-// === impl Server ===
-
 impl MeasuredServer {
-    /// A server with one stage, and what is on by default.
+    /// Starts a server with the directive `stage`, metrics and error logging.
     fn start(binary: &PathBuf, stage: &str, hosts: &str) -> anyhow::Result<Self> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, process::free_port()));
         let (ip, port) = (address.ip(), address.port());
@@ -162,7 +150,7 @@ impl MeasuredServer {
         Ok(Self { process, address })
     }
 
-    /// Waits until a name is known.
+    /// Waits until `name` resolves.
     fn await_name(&self, name: &str) -> anyhow::Result<()> {
         let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
         let is_known = || {
@@ -175,7 +163,7 @@ impl MeasuredServer {
             .with_context(|| format!("{name} is not known: {}", self.process.lines().join("\n")))
     }
 
-    /// Asks, waits, and says how much memory there is.
+    /// Sends queries, lets memory settle, and returns a table row with the memory use.
     fn measure(&self, names: u32) -> anyhow::Result<String> {
         for client in [DnsClient::udp(self.address), DnsClient::tcp(self.address)] {
             for number in 0..QUERIES {
@@ -196,7 +184,7 @@ impl MeasuredServer {
     }
 }
 
-/// A figure of `smaps_rollup` (proc(5)).
+/// Parses a field of `smaps_rollup` (proc(5)), in KiB.
 fn kib(text: &str, field: &str) -> anyhow::Result<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(field));
     let value = line.and_then(|line| line.split_whitespace().next());
@@ -206,27 +194,27 @@ fn kib(text: &str, field: &str) -> anyhow::Result<u64> {
         .with_context(|| format!("{field} is no number"))
 }
 
-/// A name.
+/// Returns host name `number`.
 fn owner(number: u32) -> String {
     format!("host{number:07}.bench.example.org")
 }
 
-/// Its address.
+/// Returns the address of host `number`.
 fn address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from(0x0a00_0000 + number)
 }
 
-/// Names of a server that has hardly any, and of one container.
+/// The number of names in the smallest measurement, and per container.
 const FEW: u32 = 10;
 
-/// How many names there are.
+/// The numbers of names to measure.
 const SIZES: [u32; 3] = [FEW, 10_000, 100_000];
 
-/// How often a hosts file is read again.
+/// The number of times that a hosts file is reloaded.
 const READS: u32 = 3;
 
-/// Queries over each transport.
+/// The number of queries per transport.
 const QUERIES: u32 = 200;
 
-/// How long after a change all that it took is given back.
+/// The time after which the temporary memory of a change has been freed.
 const SETTLE_TIME: Duration = Duration::from_secs(2);

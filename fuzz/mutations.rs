@@ -5,7 +5,7 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-/// The `SplitMix64` generator, whose sequence does not depend on the version of a crate.
+/// A seeded random number generator whose sequence does not depend on the version of a crate.
 struct SplitMix64(u64);
 
 /// Bytes that are boundaries of numbers, or syntax in one of the text formats.
@@ -40,8 +40,6 @@ pub(crate) fn run(target: &str, cases: usize, check: impl Fn(&[u8]) -> bool) {
         "{accepted} of {cases} mutations were accepted"
     );
 }
-
-// === impl Random ===
 
 impl SplitMix64 {
     fn below(&mut self, bound: usize) -> usize {

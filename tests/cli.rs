@@ -1,4 +1,4 @@
-//! The command line, configuration errors, signals and reload.
+//! Integration tests of the command line, configuration errors, signals and reload.
 
 mod builtin;
 mod check;

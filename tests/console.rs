@@ -1,4 +1,4 @@
-//! What people and programs are told of a running server: the pages, and the API.
+//! Integration tests of the web console and the API.
 
 mod access;
 mod agreement;
@@ -21,7 +21,7 @@ mod zones;
 
 use std::time::Duration;
 
-/// How long what a release does within `time` may take here: a build for tests is slower.
+/// Scales a time limit for release builds to the current build, because debug builds are slower.
 fn time_limit(time: Duration) -> Duration {
     if cfg!(debug_assertions) {
         time * 10

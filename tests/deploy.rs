@@ -1,4 +1,4 @@
-//! What deploy/ ships: files that the programs they are for accept.
+//! Tests that the files in deploy/ are accepted by the programs they are meant for.
 
 mod archive;
 mod compose;

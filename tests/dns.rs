@@ -1,4 +1,4 @@
-//! Answers over UDP and TCP, upstreams, the cache, and a router in front.
+//! Integration tests of DNS over UDP and TCP, upstreams, the cache, and operation behind a router.
 
 mod access;
 mod allow;

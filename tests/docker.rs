@@ -1,5 +1,5 @@
-//! Containers of a real Docker Engine, and of a fake one where a real one is
-//! too slow or too well-behaved.
+//! Tests with containers on a real Docker Engine, or on a fake one where a real engine is too slow
+//! or cannot produce the fault.
 
 mod address;
 mod churn;

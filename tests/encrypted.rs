@@ -1,4 +1,4 @@
-//! Clients that ask over TLS, HTTPS and QUIC, proxies in front, and dnstap.
+//! Tests of DNS over TLS, HTTPS and QUIC, of proxies in front of the server, and of dnstap.
 
 mod certificates;
 mod clients;

@@ -1,7 +1,7 @@
-//! Several servers that share the names of their containers.
+//! Tests of clusters: several servers that share their container names.
 //!
-//! Most tests have their nodes on loopback addresses. Those that cut links
-//! have a host for each in a network of their own, and need root.
+//! Most tests run their nodes on loopback addresses. Tests that cut links give each node its own
+//! network namespace, and need root.
 
 mod churn;
 mod containers;

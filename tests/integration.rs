@@ -1,8 +1,7 @@
-//! Integration tests: the real binary on real sockets, beside real peers.
+//! Integration tests that run the real binary on real sockets with real peers.
 //!
-//! Each module below is a part of what a user sees. A test that needs a program
-//! or a Docker Engine that is not there says so and counts as skipped; with
-//! `CI=true` it fails instead (see [`support::needs`]).
+//! Each module covers one user-visible area. A test that needs a missing program or Docker Engine
+//! prints a notice and is skipped; with `CI=true` it fails instead (see [`support::needs`]).
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Names from Kubernetes: at a fake API server and, by `just real-kubernetes`, at a real one.
+//! Tests of the Kubernetes source, against a fake API server and, with `just real-kubernetes`, a
+//! real one.
 
 mod client;
 mod configuration;

@@ -1,4 +1,4 @@
-//! Logs, metrics and the admin endpoints.
+//! Tests of logs, metrics and the admin endpoints.
 
 mod endpoints;
 mod error_log;

@@ -1,4 +1,4 @@
-//! Pools, checks on containers, and the public address.
+//! Tests of pools, container health checks and public address detection.
 
 mod answers;
 mod checks;

@@ -1,4 +1,4 @@
-//! Each problem is staged, seen in `status`, and seen to clear again.
+//! Tests that trigger each kind of problem, check that `status` shows it, and check that it clears.
 
 mod catalog;
 mod cluster;

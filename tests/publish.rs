@@ -1,5 +1,5 @@
-//! Names of containers in the zones of BIND, Knot DNS and PowerDNS, and at mocks of the
-//! providers that speak HTTP.
+//! Tests of publishing container names to BIND, Knot DNS and PowerDNS, and to mocks of the HTTP
+//! providers.
 
 mod all;
 mod cloudflare;

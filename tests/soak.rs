@@ -1,8 +1,8 @@
-//! Everything at once: two members with every directive, their engines, secondaries, publishers
-//! and clients, in a network that leads nowhere else.
+//! A soak test of everything at once: two members with every directive, with their engines,
+//! secondaries, publishers and clients, in an isolated network.
 //!
-//! Each round replaces a container and stages one event. A fault is recorded and the run goes on.
-//! By default each event happens once; `just soak` goes on for an hour.
+//! Each round replaces a container and triggers one event. Failures are recorded without stopping
+//! the run. By default each event happens once; `just soak` runs for an hour.
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
@@ -28,7 +28,7 @@ use clients::SoakClients;
 use events::{EVENTS, SoakEnvironment};
 use usage::ResourceUsage;
 
-/// The least time of a round in a long run.
+/// The minimum duration of a round in a long run.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(15);
 
 #[test]
@@ -77,7 +77,8 @@ fn timing_everything_at_once_answers_rightly_and_leaks_nothing() -> anyhow::Resu
     })
 }
 
-/// Stages the events until the time is over, and judges the member that is never killed.
+/// Triggers events until the time is up, then checks the resource use of the member that is never
+/// killed.
 fn rounds(site: &mut SoakEnvironment<'_>, clients: &SoakClients) -> anyhow::Result<()> {
     let (begin, time) = (clock(), soak_time(0));
     clients.record("followers", site.await_followers());

@@ -1,4 +1,4 @@
-//! What the integration tests share.
+//! Helpers that all integration tests share.
 
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
@@ -7,12 +7,12 @@ use std::process::Command;
 
 use portolan_testkit::process::ProcessBuilder;
 
-/// The binary under test.
+/// Returns a command that starts the binary under test.
 pub(crate) fn portolan() -> ProcessBuilder {
     ProcessBuilder::new(env!("CARGO_BIN_EXE_portolan"))
 }
 
-/// What `dig` prints.
+/// Runs `dig` against `server` and returns its stdout.
 pub(crate) fn dig(server: SocketAddr, arguments: &[&str]) -> anyhow::Result<String> {
     let (address, port) = (format!("@{}", server.ip()), server.port().to_string());
     let output = Command::new("dig")
@@ -22,8 +22,8 @@ pub(crate) fn dig(server: SocketAddr, arguments: &[&str]) -> anyhow::Result<Stri
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Whether the programs are there. A test that needs others returns at once,
-/// after this has said so; where tests have to run, this fails instead.
+/// Returns whether all `programs` are installed. If not, prints a skip notice and the test should
+/// return; in CI it panics instead.
 pub(crate) fn needs(programs: &[&str]) -> bool {
     let missing: Vec<&str> = programs
         .iter()
@@ -37,9 +37,10 @@ pub(crate) fn needs(programs: &[&str]) -> bool {
     false
 }
 
-/// Whether the test runs as root, which namespaces and other users need.
+/// Returns whether the test runs as root, which namespaces and user changes require. Calls `skip`
+/// if not.
 pub(crate) fn needs_root() -> bool {
-    // The owner of a process is the owner of its directory in /proc.
+    // A process's directory in /proc is owned by the process's user.
     let is_root = std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
     if !is_root {
         skip("needs to be root");
@@ -47,7 +48,7 @@ pub(crate) fn needs_root() -> bool {
     is_root
 }
 
-/// Whether a Docker Engine answers.
+/// Returns whether a Docker Engine is running. Calls `skip` if not.
 pub(crate) fn needs_docker() -> bool {
     if !needs(&["docker"]) {
         return false;
@@ -62,14 +63,14 @@ pub(crate) fn needs_docker() -> bool {
     false
 }
 
-/// Says that a test is skipped, or fails where it may not be.
+/// Prints that a test is skipped, or panics in CI, where no test may be skipped.
 #[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
 pub(crate) fn skip(reason: &str) {
     assert!(std::env::var_os("CI").is_none(), "must run here: {reason}");
     eprintln!("skipped: {reason}");
 }
 
-/// Whether a program is in one of the usual directories.
+/// Returns whether `program` is in one of the standard directories.
 fn is_installed(program: &str) -> bool {
     [
         "/usr/local/sbin",

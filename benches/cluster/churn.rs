@@ -1,4 +1,4 @@
-//! 1,000 containers start and stop all over 10 nodes.
+//! The churn experiments: 1,000 container starts and stops across 10 nodes.
 
 use std::time::Duration;
 
@@ -10,36 +10,35 @@ use portolan_testkit::process::pause;
 use crate::experiment::binary;
 use crate::report::ExperimentReport;
 
-/// What happens meanwhile.
+/// A disturbance that is applied during the churn experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChurnDisturbance {
-    /// Nothing.
     None,
-    /// One packet in fifty is lost on its way to each host.
+    /// 2% of the packets to each host are lost.
     Loss,
-    /// One node is killed and started again and again.
+    /// One node is repeatedly killed and restarted.
     Reboot,
 }
 
-/// Changes in a round.
+/// The number of container changes per round.
 const CHANGES: u32 = 1_000;
 
-/// Changes a second.
+/// The number of container changes per second.
 const RATE: u32 = 100;
 
-/// From one death of the node that restarts to the next, in changes.
+/// The number of changes between two kills of the restarting node.
 const REBOOT_EVERY: u32 = 200;
 
-/// From its death to its start, in changes.
+/// The number of changes between killing that node and restarting it.
 const REBOOT_AFTER: u32 = 60;
 
-/// How long it may take until everybody is right.
+/// The time allowed until all nodes answer correctly.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// As long as three exchanges of everything take.
+/// The delay before the second check, which covers three full state exchanges.
 const RECHECK_DELAY: Duration = Duration::from_secs(46);
 
-/// Changes, looks when all is right, and looks again later.
+/// Applies the changes, measures the time to convergence, and checks the answers again later.
 pub(crate) fn run(
     disturbance: ChurnDisturbance,
     rounds: usize,
@@ -74,7 +73,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Kills or starts the last node, if it is time to.
+/// Kills or restarts the last node if `change` is the step for that.
 fn reboot(cluster: &mut TestCluster, change: u32) -> anyhow::Result<()> {
     let last = cluster.nodes().len() - 1;
     match change % REBOOT_EVERY {

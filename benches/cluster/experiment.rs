@@ -1,4 +1,4 @@
-//! What can be measured.
+//! The list of cluster experiments.
 
 use std::path::Path;
 
@@ -13,22 +13,22 @@ use crate::unauthorized;
 use crate::withdrawal;
 use crate::withdrawal::NodeFailure;
 
-/// Something to measure.
+/// A cluster scenario that the benchmark can measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClusterExperiment {
-    /// A name comes and goes at 3 nodes.
+    /// A name is added and removed in a cluster of 3 nodes.
     Spread3,
-    /// A name comes and goes at 10 nodes.
+    /// A name is added and removed in a cluster of 10 nodes.
     Spread10,
-    /// A name comes and goes at 30 nodes.
+    /// A name is added and removed in a cluster of 30 nodes.
     Spread30,
     /// One of 10 nodes has 10,000 names.
     Burst,
     /// 1,000 containers start and stop.
     Churn,
-    /// As before, while packets are lost.
+    /// Container churn with packet loss.
     ChurnLoss,
-    /// As before, while one node restarts again and again.
+    /// Container churn while one node keeps restarting.
     ChurnReboot,
     /// A node leaves.
     Leave,
@@ -36,24 +36,21 @@ pub(crate) enum ClusterExperiment {
     Kill,
     /// A node freezes.
     Freeze,
-    /// The cable of a node is pulled.
+    /// A node's network link goes down.
     Unplug,
-    /// A network is apart for 20 s.
+    /// The network is partitioned for 20 s.
     Partition20,
-    /// A network is apart for 120 s.
+    /// The network is partitioned for 120 s.
     Partition120,
-    /// Every node restarts while all are asked.
+    /// Every node restarts in turn under a query load.
     Rolling,
-    /// Nodes without the key or the label try to join.
+    /// Nodes with the wrong key or label try to join.
     Strangers,
-    /// Garbage arrives.
+    /// Garbage is sent to the gossip port.
     Hostile,
 }
 
-// === impl Experiment ===
-
 impl ClusterExperiment {
-    /// All of them.
     pub(crate) const ALL: [Self; 16] = [
         Self::Spread3,
         Self::Spread10,
@@ -73,7 +70,7 @@ impl ClusterExperiment {
         Self::Hostile,
     ];
 
-    /// Its word on the command line.
+    /// Returns the experiment's name on the command line.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Spread3 => "spread-3",
@@ -95,7 +92,7 @@ impl ClusterExperiment {
         }
     }
 
-    /// Tries it so many times.
+    /// Runs the experiment `rounds` times.
     pub(crate) fn run(self, rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
         match self {
             Self::Spread3 => spread::run(3, 150, rounds, report),
@@ -118,7 +115,7 @@ impl ClusterExperiment {
     }
 }
 
-/// The server to measure.
+/// Returns the path of the server binary.
 pub(crate) fn binary() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_portolan"))
 }

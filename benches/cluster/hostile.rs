@@ -1,4 +1,4 @@
-//! Garbage at the gossip port.
+//! The experiment that sends garbage to the gossip port.
 
 use std::time::Duration;
 
@@ -13,19 +13,18 @@ use portolan_testkit::process::pause;
 use crate::experiment::binary;
 use crate::report::ExperimentReport;
 
-/// Datagrams of a round.
+/// The number of garbage datagrams per round.
 const DATAGRAMS: usize = 100_000;
 
-/// Connections of a round.
+/// The number of garbage connections per round.
 const CONNECTIONS: usize = 500;
 
-/// How long anything may take before it has failed.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a node is looked at when nothing comes any more.
+/// The time over which CPU use is measured after the garbage stops.
 const REST: Duration = Duration::from_secs(5);
 
-/// Sends it, and looks whether it costs anything.
+/// Sends garbage and measures its effect on CPU time and answers.
 pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
     for round in 0..rounds {
         let seed = u64::try_from(round)?;

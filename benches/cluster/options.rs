@@ -1,4 +1,4 @@
-//! Arguments.
+//! Command-line arguments of the cluster benchmark.
 
 use anyhow::Context as _;
 use anyhow::bail;
@@ -6,24 +6,21 @@ use anyhow::ensure;
 
 use crate::experiment::ClusterExperiment;
 
-/// What to measure.
+/// The command-line options of the cluster benchmark.
 pub(crate) struct QueryBenchOptions {
-    /// How often each experiment is tried.
+    /// The number of repetitions of each experiment.
     pub(crate) rounds: usize,
-    /// The experiments to run; all if there are none.
+    /// The experiments to run; empty means all.
     only: Vec<ClusterExperiment>,
 }
 
-// === impl Options ===
-
 impl QueryBenchOptions {
-    /// Reads the arguments.
     pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let mut options = Self {
             rounds: 20,
             only: Vec::new(),
         };
-        // `cargo bench` adds this one to what it is given.
+        // `cargo bench` appends `--bench` to the arguments.
         let mut arguments = arguments.filter(|argument| argument != "--bench");
         while let Some(argument) = arguments.next() {
             let value = arguments.next().with_context(usage)?;
@@ -37,13 +34,13 @@ impl QueryBenchOptions {
         Ok(options)
     }
 
-    /// Whether an experiment is to run.
+    /// Returns whether `experiment` is selected.
     pub(crate) fn wants(&self, experiment: ClusterExperiment) -> bool {
         self.only.is_empty() || self.only.contains(&experiment)
     }
 }
 
-/// The experiment that a word names.
+/// Looks up an experiment by its command-line name.
 fn experiment(word: &str) -> anyhow::Result<ClusterExperiment> {
     let named = |experiment: &ClusterExperiment| experiment.word() == word;
     ClusterExperiment::ALL
@@ -52,7 +49,7 @@ fn experiment(word: &str) -> anyhow::Result<ClusterExperiment> {
         .with_context(usage)
 }
 
-/// What the arguments are.
+/// Returns the usage text.
 fn usage() -> String {
     let words = ClusterExperiment::ALL.map(ClusterExperiment::word);
     format!(

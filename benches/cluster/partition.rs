@@ -1,4 +1,4 @@
-//! Networks that are apart for a while.
+//! The network partition experiments.
 
 use std::thread;
 use std::time::Duration;
@@ -12,28 +12,26 @@ use portolan_testkit::process::pause;
 use crate::experiment::binary;
 use crate::report::ExperimentReport;
 
-/// How many nodes are on each side.
+/// The numbers of nodes on the two sides of each partition.
 const SHAPES: [(usize, usize); 3] = [(1, 2), (2, 2), (5, 5)];
 
-/// How long a side may take to know that the other one is not there.
+/// The time allowed for a side to withdraw the other side's names.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(19);
 
-/// How long anything may take before it has failed.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What came out of one shape.
+/// The measurements for one partition shape.
 #[derive(Default)]
 struct PartitionResults {
-    /// From the cut until both sides know no more of the other.
+    /// The times from the partition until both sides have withdrawn the other's names.
     apart: Vec<Duration>,
-    /// From the end of the cut until everybody is right.
+    /// The times from healing until all nodes answer correctly.
     healed: Vec<Duration>,
-    /// What was wrong at the end of each cut, and after it.
+    /// The wrong answers at the end of each partition and after healing.
     verdicts: Vec<AnswerDiff>,
 }
 
-/// Cuts networks of all shapes at a time, for so many seconds; while they are
-/// apart, names come and go on both sides.
+/// Partitions clusters of all shapes in parallel for `seconds`, while names change on both sides.
 pub(crate) fn run(
     seconds: u64,
     rounds: usize,
@@ -60,7 +58,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Cuts a network of one shape.
+/// Repeatedly partitions and heals a cluster of one shape.
 fn cut(shape: (usize, usize), seconds: u64, rounds: usize) -> anyhow::Result<PartitionResults> {
     let (left, right) = shape;
     let mut outcome = PartitionResults::default();
@@ -94,7 +92,7 @@ fn cut(shape: (usize, usize), seconds: u64, rounds: usize) -> anyhow::Result<Par
         outcome
             .healed
             .push(cluster.settle(&all, &expected, CONVERGENCE_TIMEOUT)?);
-        // It stays so.
+        // Check that the answers stay correct.
         pause(Duration::from_secs(5));
         outcome.verdicts.push(cluster.answer_diff(&all, &expected)?);
     }

@@ -1,4 +1,4 @@
-//! Tables.
+//! The result table of the cluster benchmark.
 
 use std::fs;
 use std::time::Duration;
@@ -8,33 +8,26 @@ use portolan_testkit::cluster::DurationSeries;
 
 use crate::experiment::ClusterExperiment;
 
-/// What came out of an experiment.
+/// The timings and error counts of one experiment.
 pub(crate) struct ExperimentReport {
-    /// The experiment.
     experiment: ClusterExperiment,
-    /// The lines of its table.
     rows: Vec<TimingRow>,
-    /// Answers that ought not to be, that ought to be, and others that are
-    /// wrong; the first of each is shown.
+    /// Error counters, each with its kind, its count and a first example.
     error_counts: Vec<(&'static str, usize, String)>,
-    /// Why it ended early.
+    /// The error that ended the experiment early, if any.
     failure: Option<String>,
 }
 
-/// One line of a table.
+/// One measured quantity in the result table, with its target.
 struct TimingRow {
-    /// What was measured.
+    /// The label of the measurement.
     what: String,
-    /// The times.
     series: DurationSeries,
-    /// What the worst has to keep.
+    /// The target that the worst time must not exceed.
     bar: Option<Duration>,
 }
 
-// === impl Report ===
-
 impl ExperimentReport {
-    /// Nothing so far.
     pub(crate) fn new(experiment: ClusterExperiment) -> Self {
         Self {
             experiment,
@@ -44,12 +37,12 @@ impl ExperimentReport {
         }
     }
 
-    /// Adds a time to a line, which is made if it is not there.
+    /// Adds a time to the row `what`, creating the row if necessary.
     pub(crate) fn add(&mut self, what: &str, time: Duration, bar: Option<Duration>) {
         self.extend(what, [time], bar);
     }
 
-    /// Adds times to a line, which is made if it is not there.
+    /// Adds times to the row `what`, creating the row if necessary.
     pub(crate) fn extend(
         &mut self,
         what: &str,
@@ -69,7 +62,7 @@ impl ExperimentReport {
         });
     }
 
-    /// Adds what is wrong.
+    /// Adds the wrong answers in `verdict` to the error counters.
     pub(crate) fn add_verdict(&mut self, verdict: &AnswerDiff) {
         for (kind, count) in [
             ("zombies", verdict.stale.len()),
@@ -80,7 +73,7 @@ impl ExperimentReport {
         }
     }
 
-    /// Adds to a count of what ought not to be.
+    /// Adds `count` to the error counter `kind`, and keeps the first example.
     pub(crate) fn count(&mut self, kind: &'static str, count: usize, example: &str) {
         if let Some(entry) = self.error_counts.iter_mut().find(|entry| entry.0 == kind) {
             if entry.1 == 0 {
@@ -92,12 +85,12 @@ impl ExperimentReport {
         }
     }
 
-    /// Notes why the experiment ended early.
+    /// Records the error that ended the experiment early.
     pub(crate) fn fail(&mut self, error: &anyhow::Error) {
         self.failure = Some(format!("{error:#}"));
     }
 
-    /// Prints it; tells whether every bar was kept.
+    /// Prints the rows and returns whether all targets were met.
     pub(crate) fn print(&self) -> bool {
         let mut is_kept = self.failure.is_none();
         let word = self.experiment.word();
@@ -134,7 +127,7 @@ impl ExperimentReport {
     }
 }
 
-/// Prints the head of the table.
+/// Prints the table header.
 pub(crate) fn print_head() {
     println!(
         "\n{:<14} {:<34} {:>9} {:>9} {:>6} {:>9}",
@@ -142,7 +135,7 @@ pub(crate) fn print_head() {
     );
 }
 
-/// Says what the machine is.
+/// Prints the CPU model, core count, kernel version and load average.
 pub(crate) fn describe() {
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let information = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -157,7 +150,7 @@ pub(crate) fn describe() {
     println!("load average of the last minute: {minute}");
 }
 
-/// A time in seconds.
+/// Formats a duration as seconds with three decimals.
 fn seconds(time: Duration) -> String {
     format!("{:.3}", time.as_secs_f64())
 }

@@ -1,4 +1,4 @@
-//! All nodes restart, one after another, while all are asked.
+//! The rolling restart experiment: all nodes restart in turn under a query load.
 
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::restart_all;
@@ -6,16 +6,15 @@ use portolan_testkit::cluster::restart_all;
 use crate::experiment::binary;
 use crate::report::ExperimentReport;
 
-/// Nodes.
 const NODES: usize = 5;
 
-/// Containers of each.
+/// The number of containers per node.
 const CONTAINERS: usize = 20;
 
-/// Queries a second at each.
+/// The query rate at each node, in queries per second.
 const RATE: u32 = 500;
 
-/// Restarts all nodes, so many times.
+/// Performs `rounds` rolling restarts.
 pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
     let mut cluster = TestCluster::on_loopback(binary(), NODES)?;
     for number in cluster.all() {
@@ -24,7 +23,7 @@ pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Resul
             let name = format!("c{container}-{number}.cluster.test");
             node.put(&name, &[&name]);
         }
-        // A name of all, and one of two.
+        // One name that all nodes share, and one for each pair.
         node.put("all", &["all.cluster.test"]);
         node.put("pair", &[&format!("pair{}.cluster.test", number / 2)]);
     }

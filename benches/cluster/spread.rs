@@ -1,4 +1,4 @@
-//! How fast names come and go everywhere.
+//! The experiments that measure how fast names spread through the cluster.
 
 use std::time::Duration;
 
@@ -10,14 +10,13 @@ use portolan_testkit::process::pause;
 use crate::experiment::binary;
 use crate::report::ExperimentReport;
 
-/// Names of the node that has many.
+/// The number of names in the burst experiment.
 const MANY: usize = 10_000;
 
-/// How long anything may take before it has failed.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Starts and stops a container at one node after another; the time is that
-/// of the last node.
+/// Starts and stops a container on each node in turn, and records the time until the slowest node
+/// reflects it.
 pub(crate) fn run(
     nodes: usize,
     bar_millis: u64,
@@ -46,8 +45,8 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Gives one of 10 nodes 10,000 names, and takes them away again. The time is
-/// from when it answers them all itself until all others do.
+/// Adds 10,000 names to one of 10 nodes and removes them again. Measures the time from that node
+/// serving the change until all others do.
 pub(crate) fn burst(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
     let bar = Some(Duration::from_secs(1));
     let mut cluster = TestCluster::on_loopback(binary(), 10)?;

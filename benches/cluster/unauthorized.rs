@@ -1,4 +1,4 @@
-//! Nodes without the key or the label try to join.
+//! The experiment in which nodes with the wrong key or label try to join.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use portolan_testkit::process::pause;
 use crate::experiment::binary;
 use crate::report::ExperimentReport;
 
-/// Keys: of friends, of friends, another one, none, that of friends.
+/// The key of each node: two members, a wrong key, no key, and the members' key again.
 const KEYS: [Option<&str>; 5] = [
     Some("0123456789abcdef"),
     Some("0123456789abcdef"),
@@ -17,13 +17,13 @@ const KEYS: [Option<&str>; 5] = [
     Some("0123456789abcdef"),
 ];
 
-/// Labels: the last stranger has another one.
+/// The cluster label of each node. The last node has a different one.
 const LABELS: [&str; 5] = ["home", "home", "home", "home", "lab"];
 
-/// How long strangers try.
+/// The time that the unauthorized nodes get to try joining.
 const JOIN_ATTEMPT_TIME: Duration = Duration::from_secs(30);
 
-/// Counts what crosses.
+/// Counts the names that leak between the cluster and the unauthorized nodes.
 pub(crate) fn run(rounds: usize, report: &mut ExperimentReport) -> anyhow::Result<()> {
     for _ in 0..rounds {
         let mut cluster = TestCluster::on_loopback(binary(), KEYS.len())?;

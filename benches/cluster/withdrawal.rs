@@ -1,5 +1,4 @@
-//! How fast the names of a node are withdrawn that is no longer there, and how
-//! fast they are back.
+//! The experiments that measure how fast a lost node's names are withdrawn and restored.
 
 use std::time::Duration;
 
@@ -13,32 +12,29 @@ use portolan_testkit::process::pause;
 use crate::experiment::binary;
 use crate::report::ExperimentReport;
 
-/// How a node ends.
+/// The way in which a node drops out of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeFailure {
-    /// It is told to.
+    /// The node shuts down gracefully on SIGTERM.
     Leave,
-    /// It is killed.
+    /// The node is killed with SIGKILL.
     Kill,
-    /// It is stopped, and goes on later.
+    /// The node is suspended and later resumed.
     Freeze,
-    /// Its cable is pulled, and plugged in later.
+    /// The node's network link goes down and later comes back.
     Unplug,
 }
 
-/// The node that ends, the last of five.
+/// The index of the failing node, the last of five.
 const VICTIM: usize = 4;
 
-/// A name that it has, and another node as well.
+/// A name that both the failing node and another node provide.
 const SHARED: &str = "shared.cluster.test";
 
-/// How long anything may take before it has failed.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(40);
 
-// === impl End ===
-
 impl NodeFailure {
-    /// What the withdrawal has to keep.
+    /// Returns the target for the withdrawal time, if there is one.
     fn bar(self) -> Option<Duration> {
         match self {
             Self::Leave => Some(Duration::from_millis(600)),
@@ -47,7 +43,7 @@ impl NodeFailure {
         }
     }
 
-    /// Ends the node.
+    /// Takes the node down.
     fn end(self, cluster: &mut TestCluster) -> anyhow::Result<()> {
         match self {
             Self::Leave => cluster.node(VICTIM).signal(Signal::SIGTERM),
@@ -57,7 +53,7 @@ impl NodeFailure {
         }
     }
 
-    /// Lets it be there again.
+    /// Brings the node back.
     fn undo(self, cluster: &mut TestCluster) -> anyhow::Result<()> {
         match self {
             Self::Leave | Self::Kill => {
@@ -70,7 +66,7 @@ impl NodeFailure {
     }
 }
 
-/// Ends the node and lets it be there again.
+/// Repeatedly takes the node down and brings it back, and measures both.
 pub(crate) fn run(
     end: NodeFailure,
     rounds: usize,

@@ -1,4 +1,4 @@
-//! A server with the containers of a fake engine.
+//! A server that watches a fake engine, for the console benchmark.
 
 use std::io::Read;
 use std::io::Write;
@@ -21,27 +21,21 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-/// A server at work.
+/// A running server with its fake Docker Engine and its console address.
 pub(crate) struct ConsoleBenchServer {
-    /// Its process.
     pub(crate) process: TestProcess,
-    /// Where it answers queries.
     pub(crate) dns: SocketAddr,
-    /// Where its pages are.
+    /// The address of the console.
     pub(crate) pages: SocketAddr,
-    /// Its engine.
     engine: FakeDocker,
-    /// Where that listens.
+    /// The directory of the engine's socket.
     _directory: TempDir,
 }
 
-/// The label with names.
 const LABEL: &str = "joyride.host.name";
 
-// === impl Server ===
-
 impl ConsoleBenchServer {
-    /// Starts one with these containers of ten names each, and further properties of
+    /// Starts a server whose `containers` have ten names each. `properties` is added to
     /// `docker-cluster`.
     pub(crate) fn start(
         binary: &Path,
@@ -79,7 +73,7 @@ impl ConsoleBenchServer {
         })
     }
 
-    /// Waits until it has so many names.
+    /// Waits until the server reports `names` names.
     pub(crate) fn await_names(&self, names: u32) -> anyhow::Result<()> {
         let wanted = format!("\"names\":{names},");
         let has_all = || {
@@ -91,7 +85,7 @@ impl ConsoleBenchServer {
         found.with_context(|| format!("{:?}", self.get("/api/v1/status")))
     }
 
-    /// Waits until a name is answered, or is not.
+    /// Waits until `name` resolves or, if `is_known` is false, no longer does.
     pub(crate) fn await_name(&self, name: &str, is_known: bool) -> anyhow::Result<()> {
         let ask = || DnsClient::udp(self.dns).query(name, RecordType::A).ok();
         let found = wait_for(|| ask().filter(|it| it.answers.is_empty() != is_known));
@@ -100,7 +94,7 @@ impl ConsoleBenchServer {
             .with_context(|| format!("{name} does not change"))
     }
 
-    /// Starts a container and removes it, so that nothing that was counted is still good.
+    /// Starts and removes a container, which invalidates the server's cached counts.
     pub(crate) fn change(&self, number: u32) -> anyhow::Result<()> {
         let (id, name) = (format!("f{number}"), "new.example.org");
         self.engine
@@ -111,12 +105,12 @@ impl ConsoleBenchServer {
         self.await_name(name, false)
     }
 
-    /// A page, with the head of the response.
+    /// Fetches `path` and returns the response, including its headers.
     pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
         get(TcpStream::connect(self.pages)?, path)
     }
 
-    /// How many milliseconds a page takes.
+    /// Returns the time that fetching `path` takes, in milliseconds.
     pub(crate) fn time(&self, path: &str) -> anyhow::Result<f64> {
         let begin = clock();
         self.get(path)?;
@@ -124,7 +118,7 @@ impl ConsoleBenchServer {
     }
 }
 
-/// Fetches a page over a connection.
+/// Fetches `path` over `stream` and checks for status 200.
 pub(crate) fn get(mut stream: impl Read + Write, path: &str) -> anyhow::Result<String> {
     stream.write_all(request(path).as_bytes())?;
     let mut response = String::new();
@@ -133,7 +127,7 @@ pub(crate) fn get(mut stream: impl Read + Write, path: &str) -> anyhow::Result<S
     Ok(response)
 }
 
-/// The request for a page.
+/// Returns an HTTP GET request for `path`.
 pub(crate) fn request(path: &str) -> String {
     format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
 }

@@ -1,4 +1,4 @@
-//! The pages of a small, a large and a very large server, asked in turns.
+//! Measures page times on a small, a large and a very large server, alternating between them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use portolan_testkit::process::pause;
 use crate::quartiles;
 use crate::server::ConsoleBenchServer;
 
-/// What is asked for.
+/// The paths to measure.
 const PATHS: [&str; 6] = [
     "/",
     "/api/v1/status",
@@ -19,7 +19,7 @@ const PATHS: [&str; 6] = [
     "/records?q=app0-",
 ];
 
-/// How often.
+/// The number of measurements per path and server.
 const ROUNDS: u32 = 21;
 
 /// Prints how long each page takes after a change.
@@ -52,7 +52,7 @@ pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
         for round in 0..ROUNDS {
             for (server, times) in servers.iter().zip(&mut times) {
                 server.change(round)?;
-                // As long as an open page waits. The other members take the change meanwhile.
+                // Wait as long as an open page does. Meanwhile the other members apply the change.
                 pause(Duration::from_millis(100));
                 times.push(server.time(path)?);
             }

@@ -1,4 +1,5 @@
-//! Queries while a page and `top` are open, and without them, in turns.
+//! Measures the cost of queries with and without an open console page and `top`, in alternating
+//! runs.
 
 use std::io::Write as _;
 use std::net::TcpStream;
@@ -18,19 +19,19 @@ use crate::server::ConsoleBenchServer;
 use crate::server::get;
 use crate::server::request;
 
-/// How many pairs of turns there are.
+/// The number of pairs of runs.
 const ROUNDS: usize = 9;
 
-/// Seconds of a turn. An open page fetches itself about that often.
+/// The duration of one run, in seconds. An open page reloads at about this interval.
 const SECONDS: usize = 5;
 
-/// Queries that are under way at a time.
+/// The number of queries in flight at a time.
 const WINDOW: usize = 64;
 
-/// What `top` asks for each second.
+/// The API paths that `top` requests every second.
 const TOP: [&str; 4] = ["status", "upstreams", "changes?limit=10", "top"];
 
-/// Prints what watching costs a server with 500 containers.
+/// Prints what an open page and `top` cost a server with 500 containers.
 pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
     let server = ConsoleBenchServer::start(binary, 0..500, "")?;
     server.await_name("app499-9.example.org", true)?;
@@ -46,7 +47,7 @@ pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
         let alone = measure_run(&server, false)?;
         ratios.push(measure_run(&server, true)? / alone);
         explained.push(server.time("/explain?name=nobody.example.org")?);
-        // The server notes names for five seconds after `top` has ended.
+        // The server keeps recording names for five seconds after `top` exits.
         pause(Duration::from_secs(5));
     }
     let [low, ratio, high] = quartiles(ratios);
@@ -56,7 +57,8 @@ pub(crate) fn measure(binary: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fetches the first page and follows its events. Those of a turn fit the socket's buffer.
+/// Fetches the home page and subscribes to its events. The events of one run fit in the socket
+/// buffer, so they need not be read.
 fn open_page(server: &ConsoleBenchServer) -> anyhow::Result<TcpStream> {
     server.get("/")?;
     let mut events = TcpStream::connect(server.pages)?;
@@ -64,7 +66,7 @@ fn open_page(server: &ConsoleBenchServer) -> anyhow::Result<TcpStream> {
     Ok(events)
 }
 
-/// Asks as fast as the server answers. Gives the seconds that all its threads take for a query.
+/// Sends queries as fast as the server answers, and returns its CPU time per query in seconds.
 fn measure_run(server: &ConsoleBenchServer, is_watched: bool) -> anyhow::Result<f64> {
     let queries: Vec<String> = (0..5_000).map(query).collect();
     let mut queries = queries.iter().cycle();
@@ -91,7 +93,7 @@ fn measure_run(server: &ConsoleBenchServer, is_watched: bool) -> anyhow::Result<
     Ok((server.process.processor_time()? - before).as_secs_f64() / f64::from(answered))
 }
 
-/// The query for the address of a name, by number. All its octets are ASCII.
+/// Returns an A query for name `number`. All its bytes are ASCII.
 fn query(number: u32) -> String {
     let label = format!("app{}-{}", number / 10, number % 10);
     let length = char::from(u8::try_from(label.len()).unwrap_or(0));

@@ -1,4 +1,4 @@
-//! The clients, and what one of them sees all the time.
+//! Client sockets, and a monitor that queries a local name throughout each phase.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -21,33 +21,26 @@ use crate::tally::OutcomeCounts;
 /// The hosts file.
 pub(crate) const LOCAL: &str = "10.0.0.0 n0.local.test\n";
 
-/// Between two questions of the one who watches.
+/// The interval between the monitor's queries.
 const MONITOR_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the one who watches waits for an answer.
 const MONITOR_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks for a local name all the time.
+/// A background thread that keeps querying a local name.
 pub(crate) struct LocalNameMonitor {
-    /// Ends it.
     stop: Arc<AtomicBool>,
-    /// The thread.
     thread: JoinHandle<anyhow::Result<MonitorResults>>,
 }
 
-/// What was seen.
+/// The outcomes and the worst latency of a `LocalNameMonitor`'s queries.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct MonitorResults {
-    /// What became of the questions.
     pub(crate) tally: OutcomeCounts,
-    /// The longest that one took.
+    /// The highest latency.
     pub(crate) longest: Duration,
 }
 
-// === impl Watch ===
-
 impl LocalNameMonitor {
-    /// Begins.
     pub(crate) fn start(server: SocketAddr) -> anyhow::Result<Self> {
         let stop = Arc::<AtomicBool>::default();
         let stopped = Arc::clone(&stop);
@@ -56,14 +49,14 @@ impl LocalNameMonitor {
         Ok(Self { stop, thread })
     }
 
-    /// Ends it.
+    /// Stops the thread and returns its results.
     pub(crate) fn stop(self) -> anyhow::Result<MonitorResults> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().ok().context("the one who watches")?
     }
 }
 
-/// Asks until stopped.
+/// Queries the local name until `stopped` is set.
 fn watch(server: SocketAddr, stopped: &AtomicBool) -> anyhow::Result<MonitorResults> {
     let socket = datagrams_from(address(0), server, MONITOR_TIMEOUT)?;
     let mut watched = MonitorResults::default();
@@ -86,12 +79,12 @@ fn watch(server: SocketAddr, stopped: &AtomicBool) -> anyhow::Result<MonitorResu
     Ok(watched)
 }
 
-/// The address of a client.
+/// Returns the loopback address of client number `client`.
 pub(crate) fn address(client: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 1, client)
 }
 
-/// A socket for datagrams from one of the addresses of clients.
+/// Returns a UDP socket that is bound to `client` and connected to `server`.
 pub(crate) fn datagrams_from(
     client: Ipv4Addr,
     server: SocketAddr,
@@ -103,7 +96,7 @@ pub(crate) fn datagrams_from(
     Ok(socket)
 }
 
-/// The next response whose id is wanted, until `deadline`.
+/// Receives the next response whose ID `evicted` accepts. Returns `None` at `deadline`.
 pub(crate) fn receive<'a>(
     socket: &UdpSocket,
     buffer: &'a mut [u8],

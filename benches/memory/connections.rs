@@ -1,5 +1,4 @@
-//! Connections: that ask for large answers and read them, that do not read
-//! them, that send half of a message, that say nothing.
+//! TCP loads: clients that read large answers, do not read them, send half a message, or stay idle.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -17,35 +16,35 @@ use crate::client::address;
 use crate::question::QueryKind;
 use crate::tally::OutcomeCounts;
 
-/// Connections of one client, fewer than it may have.
+/// The number of connections per client address, which is below the server's limit.
 const PER_CLIENT: usize = 200;
 
-/// Questions that one asks who does not read the answers.
+/// The number of queries per connection whose answers are not read.
 pub(crate) const UNREAD: u32 = 8;
 
-/// Octets that the system keeps for one who does not read.
+/// The receive buffer size, in bytes, of clients that do not read.
 const SMALL_BUFFER: usize = 4096;
 
-/// How long an answer may take.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Threads that read answers.
+/// The number of threads that read answers.
 const READERS: usize = 8;
 
-/// Where the clients of a kind of connections begin.
+/// The behavior of a group of TCP clients. The value is the last octet of the group's first
+/// address.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ClientGroup {
-    /// Who ask and read.
+    /// Clients that read their answers.
     Reading = 20,
-    /// Who ask and do not read.
+    /// Clients that never read their answers.
     NonReading = 40,
-    /// Who send half of a message.
+    /// Clients that send half a message.
     Half = 60,
-    /// Who say nothing.
+    /// Clients that send nothing.
     Idle = 80,
 }
 
-/// Opens connections.
+/// Opens `count` connections from the addresses of a client group.
 pub(crate) fn open(
     server: SocketAddr,
     group: ClientGroup,
@@ -63,8 +62,8 @@ pub(crate) fn open(
         .collect()
 }
 
-/// Asks for a large answer on every connection, then reads them. `first` is
-/// the number of the first name; `step` is 0 if all ask for the same.
+/// Requests a large answer on every connection, then reads them all. `first` is the number of the
+/// first name; `step` is 0 if all request the same name.
 pub(crate) fn query_large(
     streams: &mut [TcpStream],
     first: u32,
@@ -99,8 +98,8 @@ pub(crate) fn query_large(
     })
 }
 
-/// Asks for several large answers on every connection and reads none, until
-/// the server closes the connection. All ask for the same names.
+/// Requests the same large answers on every connection without reading them, and counts the
+/// connections that the server closes.
 pub(crate) fn query_without_reading(
     mut streams: Vec<TcpStream>,
     first: u32,
@@ -113,7 +112,7 @@ pub(crate) fn query_without_reading(
             }
         }
     }
-    // Those stay open whose answers the system could take.
+    // Connections stay open if their answers fit in the kernel's buffers.
     let closed = closed(streams, Duration::from_secs(8))?.closed;
     Ok(OutcomeCounts {
         closed,
@@ -121,18 +120,17 @@ pub(crate) fn query_without_reading(
     })
 }
 
-/// Sends half of a message of 65,535 octets on every connection, and waits
-/// until the server closes it.
+/// Sends half of a 65,535-byte message on every connection, and waits for the server to close them.
 pub(crate) fn send_half(mut streams: Vec<TcpStream>) -> anyhow::Result<OutcomeCounts> {
     let half = [&[255, 255][..], &[0; 32_768]].concat();
     for stream in &mut streams {
-        // It may be closed by now.
+        // The connection may already be closed.
         drop(stream.write_all(&half));
     }
     closed(streams, Duration::from_secs(6))
 }
 
-/// Waits for so long, and counts the connections that the server closed.
+/// Waits for `wait`, then counts the closed connections. Those still open are counted as lost.
 fn closed(streams: Vec<TcpStream>, wait: Duration) -> anyhow::Result<OutcomeCounts> {
     let deadline = clock() + wait;
     while clock() < deadline {
@@ -164,7 +162,7 @@ fn closed(streams: Vec<TcpStream>, wait: Duration) -> anyhow::Result<OutcomeCoun
     Ok(tally)
 }
 
-/// Reads a message.
+/// Reads one length-prefixed DNS message.
 fn read_message(stream: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
@@ -173,7 +171,7 @@ fn read_message(stream: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
     Ok(message)
 }
 
-/// A message behind its length.
+/// Adds the two-byte length prefix to a message.
 fn framed(message: &[u8]) -> anyhow::Result<Vec<u8>> {
     let length = u16::try_from(message.len())?;
     Ok([&length.to_be_bytes()[..], message].concat())

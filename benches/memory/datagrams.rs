@@ -1,5 +1,4 @@
-//! Questions over UDP: for names that are asked for once, and for names whose
-//! upstreams say nothing.
+//! UDP loads: queries for unique names, and for names whose upstreams never answer.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -17,22 +16,21 @@ use crate::client::receive;
 use crate::question::QueryKind;
 use crate::tally::OutcomeCounts;
 
-/// Clients that ask at a time.
+/// The number of concurrent clients.
 const CLIENTS: u8 = 8;
 
-/// Questions of one client that are under way.
+/// The number of queries in flight per client.
 const WINDOW: u32 = 32;
 
-/// How long a question is waited for before it is asked again, and how often
-/// it is asked. A datagram may be lost where sockets overflow.
+/// The timeout of one attempt. Queries are retried because datagrams are lost when socket buffers
+/// overflow.
 const ATTEMPT: Duration = Duration::from_millis(1_500);
 const ATTEMPTS: usize = 4;
 
-/// How long a question is waited for that has no answer; the server gives up
-/// after 3 s.
+/// The timeout for a query to a silent upstream. The server gives up after 3 s.
 const SILENCE: Duration = Duration::from_secs(6);
 
-/// Asks for names that nobody has asked for, from one number on.
+/// Queries each of the names in `numbers` once.
 pub(crate) fn once(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<OutcomeCounts> {
     share(numbers, |client, numbers| {
         let mut tally = OutcomeCounts::default();
@@ -44,7 +42,7 @@ pub(crate) fn once(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<Ou
     })
 }
 
-/// Asks for names, all at a time, and again for those that are not answered.
+/// Sends queries for all `numbers` at once, and retries the unanswered ones.
 fn window(server: SocketAddr, client: u8, numbers: Range<u32>) -> anyhow::Result<OutcomeCounts> {
     let socket = datagrams_from(address(client), server, ATTEMPT / 10)?;
     let mut left: BTreeMap<u16, u32> = (0..).zip(numbers).collect();
@@ -70,8 +68,7 @@ fn window(server: SocketAddr, client: u8, numbers: Range<u32>) -> anyhow::Result
     Ok(tally)
 }
 
-/// Asks for names whose upstreams say nothing, all at a time, and waits until
-/// each has its SERVFAIL.
+/// Queries names whose upstreams never answer, all at once, and waits for each SERVFAIL.
 pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<OutcomeCounts> {
     share(numbers, |client, numbers| {
         let socket = datagrams_from(address(client), server, Duration::from_millis(100))?;
@@ -85,7 +82,7 @@ pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<
             scope.spawn(move || {
                 for (position, query) in queries.iter().enumerate() {
                     drop(asking.send(query));
-                    // As many as sockets take.
+                    // Pause so that the socket buffers do not overflow.
                     if position % 32 == 31 {
                         pause(Duration::from_millis(4));
                     }
@@ -107,7 +104,7 @@ pub(crate) fn silent(server: SocketAddr, numbers: Range<u32>) -> anyhow::Result<
     })
 }
 
-/// Gives every client its part of the numbers, and sums up.
+/// Splits `numbers` among the client threads and sums their results.
 fn share(
     numbers: Range<u32>,
     ask: impl Fn(u8, Range<u32>) -> anyhow::Result<OutcomeCounts> + Sync,

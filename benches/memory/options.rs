@@ -1,4 +1,4 @@
-//! Arguments.
+//! Command-line arguments of the memory benchmark.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,27 +9,24 @@ use anyhow::ensure;
 
 use crate::phase::LoadPhase;
 
-/// What to measure.
+/// The command-line options of the memory benchmark.
 pub(crate) struct QueryBenchOptions {
-    /// Names that are asked for once.
+    /// The number of unique names to query.
     pub(crate) names: u32,
-    /// The server to measure.
+    /// The server binary to measure.
     pub(crate) binary: PathBuf,
-    /// The phases to run; all if there are none.
+    /// The phases to run; empty means all.
     only: Vec<LoadPhase>,
 }
 
-// === impl Options ===
-
 impl QueryBenchOptions {
-    /// Reads the arguments.
     pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let mut options = Self {
             names: 1_000_000,
             binary: env!("CARGO_BIN_EXE_portolan").into(),
             only: Vec::new(),
         };
-        // `cargo bench` adds this one to what it is given.
+        // `cargo bench` appends `--bench` to the arguments.
         let mut arguments = arguments.filter(|argument| argument != "--bench");
         while let Some(argument) = arguments.next() {
             let value = arguments.next().with_context(usage)?;
@@ -44,19 +41,19 @@ impl QueryBenchOptions {
         Ok(options)
     }
 
-    /// Whether a phase is to run.
+    /// Returns whether `phase` is selected.
     pub(crate) fn wants(&self, phase: LoadPhase) -> bool {
         self.only.is_empty() || self.only.contains(&phase)
     }
 }
 
-/// The phase that a word names.
+/// Looks up a phase by its command-line name.
 fn phase(word: &str) -> anyhow::Result<LoadPhase> {
     let named = |phase: &LoadPhase| phase.word() == word;
     LoadPhase::ALL.into_iter().find(named).with_context(usage)
 }
 
-/// What the arguments are.
+/// Returns the usage text.
 fn usage() -> String {
     let words = LoadPhase::ALL.map(LoadPhase::word);
     format!(

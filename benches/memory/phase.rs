@@ -1,4 +1,4 @@
-//! What the server is put to.
+//! The load phases of the memory benchmark.
 
 use std::thread;
 use std::time::Duration;
@@ -14,49 +14,48 @@ use crate::datagrams;
 use crate::server::MeasuredServer;
 use crate::tally::OutcomeCounts;
 
-/// Queries whose upstreams say nothing: more than may wait.
+/// The number of queries to silent upstreams. It exceeds the server's limit on waiting queries.
 const SILENT: u32 = 8_000;
 
-/// The same beside everything else: as many as leave others their places.
+/// The number of queries to silent upstreams in the combined phase, low enough to leave permits for
+/// other queries.
 const SILENT_IN_COMBINED: u32 = 500;
 
-/// A part of the run.
+/// One kind of load under which memory use is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LoadPhase {
-    /// Names that are asked for once.
+    /// Queries for unique names.
     Names,
-    /// Connections that ask for different large answers at once.
+    /// Connections that request different large answers at once.
     Large,
-    /// Connections that ask for one large answer at once.
+    /// Connections that request the same large answer at once.
     Same,
-    /// Connections half of which do not read their large answers.
+    /// Connections that request large answers, half of which never read them.
     NonReading,
-    /// Queries that wait for upstreams which say nothing.
+    /// Queries that wait for silent upstreams.
     Waiting,
-    /// Connections that send half of a message.
+    /// Connections that send half a message.
     Half,
-    /// Connections that say nothing.
+    /// Idle connections.
     Idle,
-    /// All of this together.
+    /// All loads at once.
     All,
 }
 
-/// What came of a phase.
+/// The query outcomes and memory measurements of one phase.
 pub(crate) struct PhaseResults {
-    /// What became of the questions.
+    /// The outcomes of the phase's queries.
     pub(crate) tally: OutcomeCounts,
-    /// What became of those for a local name meanwhile.
+    /// The outcomes of the concurrent queries for a local name.
     pub(crate) watched: MonitorResults,
-    /// The most memory that was resident, in KiB.
+    /// Peak resident memory, in KiB.
     pub(crate) peak: u64,
-    /// What was resident a while later.
+    /// Resident memory four seconds after the phase, in KiB.
     pub(crate) resident: u64,
 }
 
-// === impl Phase ===
-
 impl LoadPhase {
-    /// All of them, in order.
+    /// All phases, in the order in which they run.
     pub(crate) const ALL: [Self; 8] = [
         Self::Names,
         Self::Large,
@@ -68,7 +67,7 @@ impl LoadPhase {
         Self::All,
     ];
 
-    /// Its word on the command line.
+    /// Returns the phase's name on the command line.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Names => "names",
@@ -82,7 +81,7 @@ impl LoadPhase {
         }
     }
 
-    /// What it is.
+    /// Returns the phase's description for the report.
     pub(crate) fn description(self, names: u32) -> String {
         match self {
             Self::Names => format!("{names} names, each asked for once"),
@@ -96,8 +95,8 @@ impl LoadPhase {
         }
     }
 
-    /// How many questions are to be answered SERVFAIL: all whose upstreams say
-    /// nothing, and no other.
+    /// Returns the expected number of SERVFAIL responses, which is the number of queries to silent
+    /// upstreams.
     pub(crate) fn refused(self) -> usize {
         match self {
             Self::Waiting => SILENT as usize,
@@ -106,13 +105,13 @@ impl LoadPhase {
         }
     }
 
-    /// Runs it.
+    /// Runs the phase and measures memory use.
     pub(crate) fn run(self, site: &MeasuredServer, names: u32) -> anyhow::Result<PhaseResults> {
         site.reset_peak()?;
         let watch = LocalNameMonitor::start(site.addr)?;
         let tally = self.load(site, names)?;
         let peak = site.process.peak_kib()?;
-        // Connections end, and what waits is given up.
+        // Let connections close and waiting queries time out.
         pause(Duration::from_secs(4));
         Ok(PhaseResults {
             tally,
@@ -122,7 +121,7 @@ impl LoadPhase {
         })
     }
 
-    /// Puts the server to it.
+    /// Generates the phase's load.
     fn load(self, site: &MeasuredServer, names: u32) -> anyhow::Result<OutcomeCounts> {
         let server = site.addr;
         let open = |base, count| connections::open(server, base, count);
@@ -148,8 +147,8 @@ impl LoadPhase {
     }
 }
 
-/// Connections that ask for large answers again and again, beside those that
-/// do not read theirs.
+/// Runs connections that repeatedly read large answers alongside connections that never read
+/// theirs.
 fn reading_and_non_reading(
     site: &MeasuredServer,
     reading: usize,
@@ -159,8 +158,8 @@ fn reading_and_non_reading(
     let server = site.addr;
     let mut reading = connections::open(server, ClientGroup::Reading, reading)?;
     let non_reading = connections::open(server, ClientGroup::NonReading, non_reading)?;
-    // From here on the cache has what is not read: it takes no places from
-    // those who wait for upstreams.
+    // Cache the answers that will not be read, so that their queries take no permits from those
+    // that wait for upstreams.
     for number in first..first + connections::UNREAD {
         connections::query_large(&mut reading[..1], number, 0)?;
     }
@@ -173,7 +172,7 @@ fn reading_and_non_reading(
     })
 }
 
-/// Everything at once: as many connections as there may be.
+/// Runs all loads at once, with as many connections as the server allows.
 fn all(site: &MeasuredServer, names: u32) -> anyhow::Result<OutcomeCounts> {
     let server = site.addr;
     let idle = connections::open(server, ClientGroup::Idle, 200)?;

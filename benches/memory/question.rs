@@ -1,29 +1,29 @@
-//! Questions, and the answers to them: the name says which.
+//! The queries of the memory benchmark and their answers, which are derived from the name.
 
 use anyhow::Context as _;
 use portolan_proto::HEADER_LEN;
 use portolan_proto::Rtype;
 
-/// Records of a large answer, and the octets of each.
+/// The number of records in a large answer, and the size of each in bytes.
 const LARGE: (usize, usize) = (234, 256);
 
-/// What is asked for.
+/// A kind of benchmark query, which determines its zone and expected answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QueryKind {
-    /// The address of a name that is asked for once.
+    /// An A query for a unique name.
     Once,
-    /// A TXT RRset of 60,000 octets.
+    /// A query for a 60,000-byte TXT RRset.
     Large,
-    /// The address of a name whose upstreams say nothing.
+    /// An A query for a name whose upstreams never answer.
     Silent,
-    /// The address of a name of the hosts file.
+    /// An A query for a name in the hosts file.
     Local,
 }
 
-/// What an answer is.
+/// The classification of a response as correct, SERVFAIL or wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseVerdict {
-    /// What was asked for.
+    /// The expected answer.
     Right,
     /// SERVFAIL.
     Refused,
@@ -31,10 +31,8 @@ pub(crate) enum ResponseVerdict {
     Wrong,
 }
 
-// === impl Kind ===
-
 impl QueryKind {
-    /// A query for one of its names.
+    /// Encodes a query for name `number` of this kind.
     pub(crate) fn query(self, id: u16, number: u32) -> Vec<u8> {
         let (zone, qtype) = match self {
             Self::Once => ("once", Rtype::A),
@@ -54,7 +52,7 @@ impl QueryKind {
         query
     }
 
-    /// Judges what came for a query.
+    /// Classifies the response to the query for name `number`.
     pub(crate) fn classify(self, number: u32, response: &[u8]) -> ResponseVerdict {
         let query = self.query(0, number);
         let question = query.get(HEADER_LEN..).unwrap_or_default();
@@ -80,14 +78,14 @@ impl QueryKind {
     }
 }
 
-/// The address of a name.
+/// Returns the address of name `number`.
 pub(crate) fn address(number: u32) -> [u8; 4] {
     let [_, a, b, c] = number.to_be_bytes();
     [10, a, b, c]
 }
 
-/// The response of the upstream to a query without an OPT or with one, which
-/// is not given back. What is large over UDP is for TCP.
+/// Builds the upstream's response to a query, without an OPT record. Large answers are truncated
+/// over UDP.
 pub(crate) fn respond(query: &[u8], is_stream: bool) -> anyhow::Result<Vec<u8>> {
     let question = question(query).context("a query that cannot be read")?;
     let [.., t0, t1, _, _] = question else {
@@ -101,7 +99,7 @@ pub(crate) fn respond(query: &[u8], is_stream: bool) -> anyhow::Result<Vec<u8>> 
         _ => Vec::new(),
     };
     let mut out = query.get(..2).unwrap_or_default().to_vec();
-    // QR, RD and RA, TC if it is cut.
+    // QR, RD and RA, and TC if truncated.
     out.extend_from_slice(&[0x81 | u8::from(is_cut) << 1, 0x80, 0, 1]);
     out.extend_from_slice(&u16::try_from(rdata.len())?.to_be_bytes());
     out.extend_from_slice(&[0; 4]);
@@ -116,7 +114,7 @@ pub(crate) fn respond(query: &[u8], is_stream: bool) -> anyhow::Result<Vec<u8>> 
     Ok(out)
 }
 
-/// The question of a query.
+/// Returns the question section of a query.
 fn question(query: &[u8]) -> Option<&[u8]> {
     let mut end = HEADER_LEN;
     loop {
@@ -128,7 +126,7 @@ fn question(query: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// The number in the first label of a question.
+/// Parses the number in the first label of a question.
 fn number(question: &[u8]) -> u32 {
     let digits = question.iter().skip(2).map_while(|octet| {
         let is_digit = octet.is_ascii_digit();

@@ -1,4 +1,4 @@
-//! The table.
+//! The result table of the memory benchmark.
 
 use std::fs;
 use std::path::Path;
@@ -6,10 +6,10 @@ use std::path::Path;
 use crate::phase::LoadPhase;
 use crate::phase::PhaseResults;
 
-/// Most that may be resident at any time, in KiB: 50 MB.
+/// The target for peak resident memory: 50 MB, in KiB.
 const MAX_RESIDENT_KIB: u64 = 50_000_000 / 1024;
 
-/// Says what is measured, and where.
+/// Prints the binary, the core count and the kernel version.
 pub(crate) fn describe(binary: &Path) {
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -20,7 +20,7 @@ pub(crate) fn describe(binary: &Path) {
     );
 }
 
-/// Prints the head of the table, and what is resident before anything comes.
+/// Prints the initial resident memory and the table header.
 pub(crate) fn print_head(resident: u64) {
     println!(
         "at the start: {} MB; the bar is {} MB, with nothing wrong and nothing lost\n",
@@ -33,7 +33,7 @@ pub(crate) fn print_head(resident: u64) {
     );
 }
 
-/// Prints a line; tells whether the bar was kept.
+/// Prints the row of one phase and returns whether it met the target.
 pub(crate) fn print(phase: LoadPhase, outcome: &PhaseResults, names: u32) -> bool {
     let tally = outcome.tally;
     let watched = outcome.watched.tally;
@@ -58,7 +58,7 @@ pub(crate) fn print(phase: LoadPhase, outcome: &PhaseResults, names: u32) -> boo
     is_kept
 }
 
-/// KiB in MB.
+/// Formats KiB as MB with one decimal.
 fn megabytes(kib: u64) -> String {
     let tenths = kib * 1024 / 100_000;
     format!("{}.{}", tenths / 10, tenths % 10)

@@ -1,4 +1,4 @@
-//! The server that is measured, and its upstreams.
+//! The server under measurement, and its upstreams.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -18,8 +18,7 @@ use crate::question::QueryKind;
 use crate::upstream;
 use crate::upstream::FrozenUpstream;
 
-/// A server of names of its own, of upstreams, and of a cache as it is by
-/// default.
+/// A Corefile with a hosts file, upstreams and the default cache.
 const COREFILE: &str = "\
 .:PORT {
     hosts hosts {
@@ -31,20 +30,15 @@ const COREFILE: &str = "\
 }
 ";
 
-/// The server and its upstreams.
+/// The server under measurement, with its frozen upstreams.
 pub(crate) struct MeasuredServer {
-    /// The server.
     pub(crate) process: TestProcess,
-    /// Where it answers.
     pub(crate) addr: SocketAddr,
-    /// Upstreams that say nothing.
     _frozen: [FrozenUpstream; 2],
 }
 
-// === impl Site ===
-
 impl MeasuredServer {
-    /// Starts upstreams and server, and waits until it answers.
+    /// Starts the upstreams and the server, and waits until it answers.
     pub(crate) fn start(binary: &Path) -> anyhow::Result<Self> {
         let frozen = [FrozenUpstream::start()?, FrozenUpstream::start()?];
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
@@ -68,7 +62,7 @@ impl MeasuredServer {
         })
     }
 
-    /// Fails if the server has ended, or had a panic.
+    /// Fails if the server has exited or panicked.
     pub(crate) fn ensure_well(&self) -> anyhow::Result<()> {
         let lines = self.process.lines();
         let is_there = self.process.resident_kib().is_ok();
@@ -77,8 +71,7 @@ impl MeasuredServer {
         Ok(())
     }
 
-    /// Lets the peak begin anew at what is resident now (`proc(5)`,
-    /// `clear_refs`).
+    /// Resets the peak to the current resident memory (`proc(5)`, `clear_refs`).
     pub(crate) fn reset_peak(&self) -> anyhow::Result<()> {
         let path = format!("/proc/{}/clear_refs", self.process.pid());
         fs::write(path, "5").context("the kernel does not reset VmHWM")

@@ -1,28 +1,25 @@
-//! What became of the questions of a phase.
+//! Counters for the outcomes of a phase's queries.
 
 use std::ops::AddAssign;
 
 use crate::question::ResponseVerdict;
 
-/// How many there were of each.
+/// The numbers of queries and connections with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OutcomeCounts {
-    /// Answered as they should be.
+    /// Queries with the expected answer.
     pub(crate) right: usize,
-    /// Answered SERVFAIL.
+    /// Queries answered with SERVFAIL.
     pub(crate) refused: usize,
-    /// Answered otherwise.
+    /// Queries with any other response.
     pub(crate) wrong: usize,
-    /// Not answered, though they should be.
+    /// Queries without a response, and connections that should have been closed but were not.
     pub(crate) lost: usize,
-    /// Connections that the server closed, or should.
+    /// Connections that the server closed.
     pub(crate) closed: usize,
 }
 
-// === impl Tally ===
-
 impl OutcomeCounts {
-    /// Counts an answer.
     pub(crate) fn add(&mut self, verdict: ResponseVerdict) {
         match verdict {
             ResponseVerdict::Right => self.right += 1,

@@ -1,4 +1,4 @@
-//! The upstreams: one that knows every name, and two that are frozen.
+//! The upstreams of the memory benchmark: one that answers every name, and frozen ones.
 
 use std::io;
 use std::io::Read as _;
@@ -14,21 +14,16 @@ use anyhow::Context as _;
 
 use crate::question::respond;
 
-/// Threads that answer datagrams.
+/// The number of threads that answer UDP queries.
 const THREADS: usize = 2;
 
-/// Sockets that nobody reads, as those of a server that is stopped.
+/// UDP and TCP sockets that are never read, like those of a suspended server.
 pub(crate) struct FrozenUpstream {
-    /// Where they are.
     pub(crate) addr: SocketAddr,
-    /// The sockets.
     _sockets: (UdpSocket, TcpListener),
 }
 
-// === impl Frozen ===
-
 impl FrozenUpstream {
-    /// Opens the sockets.
     pub(crate) fn start() -> anyhow::Result<Self> {
         let (udp, tcp) = open()?;
         Ok(Self {
@@ -38,7 +33,7 @@ impl FrozenUpstream {
     }
 }
 
-/// Starts the one that knows every name; it ends with the process.
+/// Starts the upstream that answers every name. It runs until the process exits.
 pub(crate) fn start() -> anyhow::Result<SocketAddr> {
     let (udp, tcp) = open()?;
     let addr = udp.local_addr()?;
@@ -55,7 +50,7 @@ pub(crate) fn start() -> anyhow::Result<SocketAddr> {
     Ok(addr)
 }
 
-/// Sockets of either transport on one port.
+/// Binds a UDP socket and a TCP listener to the same free port.
 fn open() -> anyhow::Result<(UdpSocket, TcpListener)> {
     for _ in 0..50 {
         let udp = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -66,7 +61,7 @@ fn open() -> anyhow::Result<(UdpSocket, TcpListener)> {
     None.context("no port is free for UDP and TCP")
 }
 
-/// Answers datagrams. An error here is about an earlier answer.
+/// Answers UDP queries. Receive errors refer to earlier responses and are ignored.
 fn datagrams(socket: &UdpSocket) {
     let mut buffer = [0; 4096];
     loop {
@@ -80,7 +75,7 @@ fn datagrams(socket: &UdpSocket) {
     }
 }
 
-/// Answers the queries of a connection, one after another.
+/// Answers the queries on one connection in order.
 fn serve_connection(mut stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     loop {

@@ -1,4 +1,4 @@
-//! What the processes of a server use.
+//! CPU time and memory use of a server's processes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,14 +7,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 
-/// Processor time that a process and its descendants have used so far. A
-/// thread that has ended is not counted.
+/// Returns the CPU time that a process and its descendants have used so far, excluding threads that
+/// have exited.
 pub(crate) fn processor_time(pid: u32) -> anyhow::Result<Duration> {
     let mut nanoseconds = 0;
     for process in tree(pid)? {
         for thread in numbers_in(&format!("/proc/{process}/task"))? {
             let path = format!("/proc/{process}/task/{thread}/schedstat");
-            // The thread may be gone by now.
+            // The thread may have exited by now.
             let text = fs::read_to_string(path).unwrap_or_default();
             let first = text.split_whitespace().next().unwrap_or("0");
             nanoseconds += first.parse::<u64>().context("schedstat is no number")?;
@@ -24,8 +24,7 @@ pub(crate) fn processor_time(pid: u32) -> anyhow::Result<Duration> {
     Ok(Duration::from_nanos(nanoseconds))
 }
 
-/// Processor time of the children of this process that have ended and were
-/// waited for, in steps of 10 ms.
+/// Returns the CPU time of this process's reaped children, with a resolution of 10 ms.
 pub(crate) fn time_of_ended_children() -> anyhow::Result<Duration> {
     let stat = fs::read_to_string("/proc/self/stat")?;
     let (_, rest) = stat.rsplit_once(')').context("stat of this process")?;
@@ -35,8 +34,8 @@ pub(crate) fn time_of_ended_children() -> anyhow::Result<Duration> {
     Ok(Duration::from_millis(ticks * 10))
 }
 
-/// Memory that a process and its descendants hold, in KiB. What they share is
-/// counted for each.
+/// Returns the resident memory of a process and its descendants, in KiB. Shared pages are counted
+/// once per process.
 pub(crate) fn resident_kib(pid: u32) -> anyhow::Result<u64> {
     let mut sum = 0;
     for process in tree(pid)? {
@@ -51,7 +50,7 @@ pub(crate) fn resident_kib(pid: u32) -> anyhow::Result<u64> {
     Ok(sum)
 }
 
-/// A process and its descendants.
+/// Returns the PIDs of a process and its descendants.
 fn tree(pid: u32) -> anyhow::Result<Vec<u32>> {
     let mut children: BTreeMap<u32, Vec<u32>> = BTreeMap::new();
     for process in numbers_in("/proc")? {
@@ -68,15 +67,15 @@ fn tree(pid: u32) -> anyhow::Result<Vec<u32>> {
     Ok(tree)
 }
 
-/// The parent of a process, unless it is gone.
+/// Returns the parent PID, or `None` if the process has exited.
 fn parent(process: u32) -> Option<u32> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The name of the program stands in parentheses and may hold anything.
+    // The program name is in parentheses and may contain any character.
     let (_, rest) = stat.rsplit_once(')')?;
     rest.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// The entries of a directory that are numbers.
+/// Returns the numeric entry names of a directory.
 fn numbers_in(directory: &str) -> anyhow::Result<Vec<u32>> {
     let entries = fs::read_dir(directory).with_context(|| directory.to_owned())?;
     let names = entries

@@ -1,6 +1,6 @@
-//! What one answer takes in user space: the bench `answer` of
-//! `portolan-server`, in nanoseconds and, where valgrind is installed, in
-//! instructions, which do not depend on what else the machine does.
+//! The user-space cost of one answer, from the `answer` bench of `portolan-server`. It is measured
+//! in nanoseconds and, if valgrind is installed, in instructions, which do not depend on machine
+//! load.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -15,16 +15,16 @@ use serde_json::Value;
 
 use crate::machine;
 
-/// What answers take, by the number of names.
+/// The cost of one answer, by the number of names in the table.
 #[derive(Default)]
 pub(crate) struct AnswerCosts {
-    /// Nanoseconds of one.
+    /// Nanoseconds per answer.
     pub(crate) nanoseconds: BTreeMap<u32, f64>,
-    /// Instructions of one; nothing where they cannot be counted.
+    /// Instructions per answer. Empty if valgrind is not installed.
     pub(crate) instructions: BTreeMap<u32, u64>,
 }
 
-/// Measures.
+/// Builds and runs the `answer` bench.
 pub(crate) fn measure() -> anyhow::Result<AnswerCosts> {
     let bench = executable()?;
     let mut nanoseconds = BTreeMap::new();
@@ -48,7 +48,7 @@ pub(crate) fn measure() -> anyhow::Result<AnswerCosts> {
     })
 }
 
-/// The table, in Markdown.
+/// Formats the costs as a Markdown table.
 pub(crate) fn table(answers: &AnswerCosts) -> String {
     let mut text = "\n## an answer in user space, metrics included\n\n\
                     | names | ns | instructions |\n|---|---|---|\n"
@@ -64,7 +64,7 @@ pub(crate) fn table(answers: &AnswerCosts) -> String {
     text
 }
 
-/// Builds the bench and says where it is.
+/// Builds the `answer` bench and returns the path of its executable.
 fn executable() -> anyhow::Result<PathBuf> {
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let arguments = "bench --locked -p portolan-server --bench answer --no-run \
@@ -84,7 +84,7 @@ fn executable() -> anyhow::Result<PathBuf> {
     found.context("cargo does not say where the bench `answer` is")
 }
 
-/// Instructions of a run of the bench.
+/// Returns the instruction count of one run of the bench.
 fn callgrind(bench: &Path, names: u32, answers: u64) -> anyhow::Result<u64> {
     let output = Command::new(VALGRIND)
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null"])
@@ -99,7 +99,7 @@ fn callgrind(bench: &Path, names: u32, answers: u64) -> anyhow::Result<u64> {
     Ok(count.context("valgrind counts nothing")?.parse()?)
 }
 
-/// What a program writes.
+/// Runs a command and returns its stdout.
 fn output(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output().context("cannot run a program")?;
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -107,14 +107,13 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
     Ok(str::from_utf8(&output.stdout)?.to_owned())
 }
 
-/// What arguments call this.
+/// The name of this measurement on the command line.
 pub(crate) const WORD: &str = "answer";
 
-/// What counts instructions.
 const VALGRIND: &str = "valgrind";
 
-/// Names of the tables that instructions are counted with.
+/// The table sizes for which instructions are counted.
 const COUNTED: [u32; 2] = [10_000, 100_000];
 
-/// Answers that the shorter of two runs gives.
+/// The number of answers in the shorter of the two runs.
 const ANSWERS: u64 = 100_000;

@@ -1,5 +1,4 @@
-//! Changes while a server is asked: containers of a fake engine that start and
-//! stop.
+//! Container churn on a fake engine, applied while a server is under load.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,24 +14,21 @@ use portolan_testkit::docker::FakeDocker;
 use tokio::runtime::Builder;
 use tokio::runtime::Runtime;
 
-/// An engine whose containers come and go when they are told to.
+/// A fake engine that starts and stops containers continuously while enabled.
 pub(crate) struct ContainerChurn {
-    /// The engine.
     _engine: FakeDocker,
-    /// Whether they come and go.
+    /// Whether churn is enabled.
     is_on: Arc<AtomicBool>,
-    /// Ends it when dropped.
+    /// Dropping this sender stops the thread.
     end: Option<mpsc::Sender<()>>,
-    /// What makes them.
+    /// The thread that starts and stops containers.
     thread: Option<JoinHandle<()>>,
-    /// What the engine runs on; dropped after it.
+    /// The engine's runtime. Declared last, so that it outlives the engine.
     _runtime: Runtime,
 }
 
-// === impl Churn ===
-
 impl ContainerChurn {
-    /// An engine at a path.
+    /// Starts an engine with its socket at `path`, with churn disabled.
     pub(crate) fn start(path: &Path) -> anyhow::Result<Self> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
@@ -53,7 +49,7 @@ impl ContainerChurn {
                 if !on.load(Ordering::Relaxed) {
                     continue;
                 }
-                // Each is gone by the change after the one that started it.
+                // Each container is removed by the change after the one that started it.
                 let container = number / 2 % CONTAINERS;
                 let id = format!("{container:064x}");
                 if number % 2 == 0 {
@@ -73,7 +69,7 @@ impl ContainerChurn {
         })
     }
 
-    /// Has them come and go, or not.
+    /// Enables or disables churn.
     pub(crate) fn set(&self, is_on: bool) {
         self.is_on.store(is_on, Ordering::Relaxed);
     }
@@ -88,8 +84,8 @@ impl Drop for ContainerChurn {
     }
 }
 
-/// Time between two changes: a hundred a second.
+/// The interval between changes, for 100 changes per second.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// How many there are.
+/// The number of distinct containers.
 const CONTAINERS: u32 = 1000;

@@ -1,8 +1,7 @@
-//! The least that a server can do: it sends each query back as a response.
+//! A baseline server that sends each query back as a response.
 //!
-//! It reads nothing and looks nothing up, so that what it costs is what the
-//! kernel costs, one datagram in and one out. It receives and sends 32 at a
-//! time, by one call each.
+//! It parses nothing and looks nothing up, so its cost is the kernel's cost for one datagram in and
+//! one out. It receives and sends 32 datagrams per system call.
 
 use std::io::IoSlice;
 use std::io::IoSliceMut;
@@ -26,7 +25,7 @@ use nix::sys::socket::setsockopt;
 use nix::sys::socket::socket;
 use nix::sys::socket::sockopt::ReusePort;
 
-/// Answers for ever, in so many threads with a socket each.
+/// Answers forever in `workers` threads, each with its own socket.
 pub(crate) fn run(address: SocketAddr, workers: u32) -> anyhow::Result<()> {
     let work = move || match address {
         SocketAddr::V4(address) => work(AddressFamily::Inet, &SockaddrIn::from(address)),
@@ -38,7 +37,7 @@ pub(crate) fn run(address: SocketAddr, workers: u32) -> anyhow::Result<()> {
     work()
 }
 
-/// Answers for ever, at one socket.
+/// Binds one socket and answers on it forever.
 fn work<P: SockaddrLike + Copy>(family: AddressFamily, address: &P) -> anyhow::Result<()> {
     let socket = socket(family, SockType::Datagram, SockFlag::SOCK_CLOEXEC, None)?;
     setsockopt(&socket, ReusePort, &true)?;
@@ -46,7 +45,7 @@ fn work<P: SockaddrLike + Copy>(family: AddressFamily, address: &P) -> anyhow::R
     echo::<P>(&UdpSocket::from(socket))
 }
 
-/// Answers clients of one family.
+/// Echoes datagrams on `socket`. `P` is the socket address type of its family.
 fn echo<P: SockaddrLike + Copy>(socket: &UdpSocket) -> anyhow::Result<()> {
     let descriptor = socket.as_raw_fd();
     let mut incoming = MultiHeaders::<P>::preallocate(BATCH, None);
@@ -80,12 +79,12 @@ fn echo<P: SockaddrLike + Copy>(socket: &UdpSocket) -> anyhow::Result<()> {
         });
         let (parts, clients) = (&parts[..count], &clients[..count]);
         let flags = MsgFlags::empty();
-        // What is not sent is counted as lost by the client.
+        // The client counts unsent responses as lost.
         sendmmsg(descriptor, &mut outgoing, parts, clients, [], flags)?.count();
     }
 }
 
-/// Datagrams at a time.
+/// The number of datagrams per system call.
 const BATCH: usize = 32;
 
 /// QR, in the first octet of the flags (RFC 1035 §4.1.1).

@@ -1,5 +1,5 @@
-//! Clients that encrypt. dnsperf 2.10 will not do: it loses responses of HTTP/2 that share a
-//! record of TLS, and stalls where it has one query outstanding.
+//! Load generators for TLS and HTTPS. dnsperf 2.10 is unsuitable: it loses HTTP/2 responses that
+//! share a TLS record, and stalls with only one query outstanding.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -26,22 +26,21 @@ use crate::generator::LoadResults;
 use crate::generator::QueryGenerator;
 use crate::names::ZONE;
 
-/// The certificate of all servers.
+/// The certificate and key that all servers use.
 pub(crate) static IDENTITY: LazyLock<PemIdentity> =
     LazyLock::new(|| PemIdentity::self_signed(&[ZONE]).expect("the zone is a name"));
 
-/// The variable that hands it to the process of the client.
+/// The environment variable that passes the certificate to the client process.
 pub(crate) const CERTIFICATE: &str = "PORTOLAN_BENCH_CERTIFICATE";
 
-/// A connection with one query outstanding.
+/// A TLS or HTTP/2 client connection with one query outstanding.
 struct EncryptedConnection {
-    /// The connection.
     stream: StreamOwned<ClientConnection, TcpStream>,
-    /// The id of its next stream, if it speaks HTTP/2.
+    /// The next HTTP/2 stream ID, or `None` for DNS over TLS.
     next: Option<u32>,
 }
 
-/// What a server speaks beside plain DNS.
+/// An encrypted DNS transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EncryptedTransport {
     /// DNS over TLS.
@@ -50,13 +49,14 @@ pub(crate) enum EncryptedTransport {
     Https,
 }
 
-/// Where a server with this address for plain DNS encrypts: at a port that neither tests nor
-/// the system give out.
+/// Returns the encrypted address of the server at `plain`. The port is outside the ranges that
+/// tests and the kernel assign.
 pub(crate) fn address(plain: SocketAddr) -> SocketAddr {
     SocketAddr::new(plain.ip(), 61_000 + plain.port() % 4_500)
 }
 
-/// Asks on ten connections. Their handshakes are part of what the server is charged.
+/// Sends queries on ten connections for `length`. Their handshakes are included in the server's
+/// cost.
 pub(crate) fn run_load(
     plain: SocketAddr,
     encryption: EncryptedTransport,
@@ -91,7 +91,7 @@ pub(crate) fn run_load(
     Ok(counts)
 }
 
-/// Makes one full handshake after the other, for a second or two.
+/// Performs full handshakes back to back for a second or two.
 pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<LoadResults> {
     let start = clock();
     let output = Command::new("openssl")
@@ -115,10 +115,7 @@ pub(crate) fn shake_hands(plain: SocketAddr) -> anyhow::Result<LoadResults> {
     })
 }
 
-// === impl Connection ===
-
 impl EncryptedConnection {
-    /// Connects.
     fn open(
         server: SocketAddr,
         config: &Arc<ClientConfig>,
@@ -176,7 +173,7 @@ impl EncryptedConnection {
         }
     }
 
-    /// Reads so many octets.
+    /// Reads `length` bytes, given as a big-endian number.
     fn read(&mut self, length: [u8; 2]) -> anyhow::Result<Vec<u8>> {
         let mut octets = vec![0; u16::from_be_bytes(length).into()];
         self.stream.read_exact(&mut octets)?;
@@ -184,23 +181,24 @@ impl EncryptedConnection {
     }
 }
 
-/// A frame of HTTP/2 (RFC 9113 §4.1).
+/// Encodes an HTTP/2 frame (RFC 9113 §4.1).
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> anyhow::Result<Vec<u8>> {
     let head = [0, 0, u8::try_from(payload.len())?, kind, flags];
     Ok([&head[..], &stream.to_be_bytes(), payload].concat())
 }
 
-/// The shortest round beside which ten handshakes are little.
+/// The minimum duration of a round, so that the ten handshakes are negligible.
 const SHORTEST: Duration = Duration::from_secs(1);
 
-/// What a client of HTTP/2 begins with.
+/// The HTTP/2 client connection preface.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The head of a query up to the value of `content-length`, by the static table of RFC 7541.
+/// The headers of a query up to the value of `content-length`, encoded with the static table of
+/// RFC 7541.
 const POST: &[u8] =
     b"\x83\x87\x01\x01x\x04\x0a/dns-query\x0f\x10\x17application/dns-message\x0f\x0d";
 
-/// Types of frames.
+/// HTTP/2 frame types.
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const SETTINGS: u8 = 4;

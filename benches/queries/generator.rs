@@ -1,9 +1,8 @@
-//! The load: this program as a client that asks one server.
+//! The load generator, which runs as a child process and queries one server.
 //!
-//! Each socket has so many queries outstanding and sends a new one for each
-//! response. Sockets are served in turn, because servers answer in turn.
-//! Bursts are sent and received as one (`UDP_SEGMENT`, `recvmmsg`), so that
-//! the client is lighter than the server.
+//! Each socket keeps a fixed number of queries outstanding and sends a new one for each response.
+//! Sockets are served in turn, because servers answer in turn. Bursts are sent and received with
+//! one system call (`UDP_SEGMENT`, `recvmmsg`), so that the client is cheaper than the server.
 
 use std::fmt;
 use std::io::IoSlice;
@@ -33,87 +32,82 @@ use crate::names;
 use crate::paced;
 use crate::stream;
 
-/// From how many sockets the queries come.
+/// The transport, socket count and pacing of the generated queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LoadShape {
-    /// 192 sockets with one query outstanding each: what many clients do.
+    /// 192 sockets with one query outstanding each, like many separate clients.
     Many,
-    /// 8 sockets with bursts of up to 24: what forwarders do.
+    /// 8 sockets with bursts of up to 24 queries, like forwarders.
     Few,
-    /// 32 connections with one query outstanding each.
+    /// 32 TCP connections with one query outstanding each.
     Tcp,
     /// 10 encrypted connections with one query outstanding each.
     Encrypted(EncryptedTransport),
-    /// No query: one TLS handshake after the other.
+    /// Back-to-back TLS handshakes without queries.
     Handshakes,
-    /// 8 sockets, a query so long after the one before.
+    /// 8 sockets in an open loop, with this interval between queries.
     Paced(Duration),
 }
 
-/// What is asked.
+/// The set of names that a load run queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NameSelection {
-    /// So many names, again and again.
+    /// This many known names, queried repeatedly.
     Known(u32),
-    /// Names that only this round asks for, each once.
+    /// Names that are unique to the round with this number, each queried once.
     Unknown(u32),
 }
 
-/// What one run is to do.
+/// The parameters of one run of the load generator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LoadSpec {
-    /// Address and port of the server.
     pub(crate) server: SocketAddr,
-    /// From where.
     pub(crate) shape: LoadShape,
-    /// What.
     pub(crate) selection: NameSelection,
-    /// Whether queries have an OPT.
+    /// Whether queries have an OPT record.
     pub(crate) edns: bool,
-    /// For how long, in milliseconds; 0 is until each name was asked once.
+    /// The duration in milliseconds. 0 means until each name has been queried once.
     pub(crate) milliseconds: u64,
 }
 
-/// What came of a run.
+/// The response counts and latencies of one run of the load generator.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LoadResults {
-    /// Responses with code NOERROR and an answer.
+    /// The number of NOERROR responses.
     pub(crate) good: u64,
-    /// Other responses.
+    /// The number of other responses.
     pub(crate) bad: u64,
-    /// Queries without a response.
+    /// The number of queries without a response.
     pub(crate) lost: u64,
-    /// Time it took, in microseconds.
+    /// The duration of the run, in microseconds.
     pub(crate) microseconds: u64,
-    /// Half of the responses took no longer, in nanoseconds; 0 if that was not
-    /// measured.
+    /// The median latency in nanoseconds, or 0 if it was not measured.
     pub(crate) p50: u64,
-    /// The same of 99 in 100.
+    /// The 99th percentile latency in nanoseconds, or 0 if it was not measured.
     pub(crate) p99: u64,
 }
 
-/// Queries, one behind the other, all equally long.
+/// A generator of equally long queries, which it writes back to back into a buffer.
 pub(crate) struct QueryGenerator {
-    /// What is asked.
     selection: NameSelection,
-    /// Whether they have an OPT.
+    /// Whether queries have an OPT record.
     edns: bool,
-    /// The number of the next one.
+    /// The sequence number of the next query.
     next: u32,
-    /// Those of one burst.
+    /// The encoded queries of the current burst.
     octets: Vec<u8>,
-    /// Octets of each.
+    /// The length of each query, in bytes.
     length: u16,
 }
 
-/// Asks and prints what came of it.
+/// Generates the load and prints the results for the parent process.
 #[expect(clippy::print_stdout, reason = "the parent reads it")]
 pub(crate) fn run(run: &LoadSpec) -> anyhow::Result<()> {
     println!("{}", generate_load(run)?);
     Ok(())
 }
 
-/// Asks.
+/// Generates the load and returns the results.
 fn generate_load(run: &LoadSpec) -> anyhow::Result<LoadResults> {
     let length = Duration::from_millis(run.milliseconds);
     let mut queries = QueryGenerator::new(run.selection, run.edns);
@@ -171,7 +165,7 @@ fn generate_load(run: &LoadSpec) -> anyhow::Result<LoadResults> {
     Ok(counts)
 }
 
-/// Receives what there is, one response at least unless none comes.
+/// Receives a batch of responses, waiting for the first one until the socket times out.
 fn receive(
     socket: &UdpSocket,
     headers: &mut MultiHeaders<()>,
@@ -200,10 +194,7 @@ fn receive(
     }
 }
 
-// === impl Queries ===
-
 impl QueryGenerator {
-    /// Queries for names.
     pub(crate) fn new(selection: NameSelection, edns: bool) -> Self {
         Self {
             selection,
@@ -214,7 +205,7 @@ impl QueryGenerator {
         }
     }
 
-    /// Whether each name was asked once, if that is all.
+    /// Returns whether an untimed run has received as many answers as there are names.
     fn is_done(&self, milliseconds: u64, counts: &LoadResults) -> bool {
         match self.selection {
             NameSelection::Known(count) if milliseconds == 0 => counts.good >= u64::from(count),
@@ -222,14 +213,14 @@ impl QueryGenerator {
         }
     }
 
-    /// Sends the next queries, all at once.
+    /// Sends the next `count` queries with one system call.
     fn send(&mut self, socket: &UdpSocket, count: usize) -> anyhow::Result<()> {
         self.octets.clear();
         for _ in 0..count {
             self.push();
         }
         if count == 1 {
-            // What is refused is missed in a moment.
+            // A query that fails to send is later counted as lost.
             drop(socket.send(&self.octets));
             return Ok(());
         }
@@ -241,7 +232,7 @@ impl QueryGenerator {
         Ok(())
     }
 
-    /// Makes the next query the only one. Gives its id.
+    /// Replaces the buffer with the next query, and returns its ID.
     pub(crate) fn fill_one(&mut self) -> u16 {
         self.octets.clear();
         let [.., i0, i1] = self.next.to_be_bytes();
@@ -249,12 +240,11 @@ impl QueryGenerator {
         u16::from_be_bytes([i0, i1])
     }
 
-    /// The queries.
     pub(crate) fn octets(&self) -> &[u8] {
         &self.octets
     }
 
-    /// Appends the next query.
+    /// Appends the next query to the buffer.
     fn push(&mut self) {
         let start = self.octets.len();
         let [.., i0, i1] = self.next.to_be_bytes();
@@ -275,10 +265,9 @@ impl QueryGenerator {
     }
 }
 
-// === impl Counts ===
-
 impl LoadResults {
-    /// Counts a response. Echo has no answers, and the flags of the query.
+    /// Counts a response. Only QR and the rcode are checked, because the echo server returns no
+    /// answers.
     pub(crate) fn add(&mut self, response: &[u8]) {
         let is_good =
             matches!(response, [_, _, flags, code, ..] if flags & 0x80 != 0 && code & 0x0f == 0);
@@ -327,10 +316,8 @@ impl FromStr for LoadResults {
     }
 }
 
-// === impl Shape ===
-
 impl LoadShape {
-    /// What arguments call it.
+    /// Returns the shape's form on the command line.
     fn word(self) -> String {
         match self {
             Self::Many => "many".to_owned(),
@@ -344,10 +331,8 @@ impl LoadShape {
     }
 }
 
-// === impl Run ===
-
 impl LoadSpec {
-    /// The arguments that make this program do it.
+    /// Returns the command-line arguments that make a child process perform this run.
     pub(crate) fn arguments(&self) -> [String; 5] {
         let selection = match self.selection {
             NameSelection::Known(count) => format!("known:{count}"),
@@ -362,7 +347,7 @@ impl LoadSpec {
         ]
     }
 
-    /// Reads them.
+    /// Parses the output of `arguments`.
     pub(crate) fn parse(words: &[String]) -> anyhow::Result<Self> {
         let [server, shape, selection, edns, milliseconds] = words else {
             bail!("five words say what to ask");
@@ -390,18 +375,16 @@ impl LoadSpec {
     }
 }
 
-/// The time.
 #[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 fn now() -> Instant {
     Instant::now()
 }
 
-/// Queries of one burst. Eight of them fit the receive buffer that servers
-/// have by default.
+/// The number of queries per burst. Eight bursts fit in a server's default receive buffer.
 const BURST: usize = 24;
 
-/// When a query counts as lost.
+/// The time after which a query is counted as lost.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// An OPT of 1,232 octets and no options.
+/// An OPT record with a payload size of 1,232 bytes and no options.
 const OPT: &[u8] = &[0, 0, 41, 4, 208, 0, 0, 0, 0, 0, 0];

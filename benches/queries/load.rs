@@ -1,4 +1,4 @@
-//! Asking one server and reading what it cost.
+//! Runs the load generator against one server and measures the cost.
 
 use std::process::Command;
 
@@ -13,25 +13,24 @@ use crate::machine;
 use crate::machine::CpuAffinity;
 use crate::servers::BenchServer;
 
-/// How one server did in one round.
+/// The throughput, CPU cost and latency of one server in one round.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RoundSample {
-    /// Responses a second.
+    /// Responses per second.
     pub(crate) qps: f64,
-    /// Processor time of the server for each response, in microseconds.
+    /// The server's CPU time per response, in microseconds.
     pub(crate) cost: f64,
-    /// Processor time of the client for each response, in microseconds.
+    /// The client's CPU time per response, in microseconds.
     pub(crate) client_cost: f64,
-    /// Share of the queries that got no response, in percent.
+    /// The percentage of queries that got no response.
     pub(crate) lost: f64,
-    /// Half of the responses took no longer, in microseconds; 0 if that was
-    /// not measured.
+    /// The median latency in microseconds, or 0 if it was not measured.
     pub(crate) p50: f64,
-    /// The same of 99 in 100.
+    /// The 99th percentile latency in microseconds, or 0 if it was not measured.
     pub(crate) p99: f64,
 }
 
-/// Asks a server from a core, in a process of its own.
+/// Runs the load generator on `core` against `server`, and measures both.
 pub(crate) fn measure(
     server: &BenchServer,
     run: &LoadSpec,
@@ -42,7 +41,7 @@ pub(crate) fn measure(
     let counts = generate(run, core)?;
     let used = account::processor_time(server.pid())?.saturating_sub(before);
     let client_used = account::time_of_ended_children()?.saturating_sub(client_before);
-    // A server that refuses is fast, and no use.
+    // Reject error responses, since refusing queries is cheap but useless.
     let received = number(counts.good + counts.bad);
     ensure!(
         number(counts.good) >= received * MIN_GOOD_SHARE && counts.good > 0,
@@ -59,7 +58,7 @@ pub(crate) fn measure(
     })
 }
 
-/// Runs this program as a client.
+/// Runs this program as the load generator in a child process.
 fn generate(run: &LoadSpec, core: CpuAffinity) -> anyhow::Result<LoadResults> {
     let program = std::env::current_exe().context("where this program is")?;
     let program = program.to_str().context("a path in UTF-8")?;
@@ -77,10 +76,10 @@ fn generate(run: &LoadSpec, core: CpuAffinity) -> anyhow::Result<LoadResults> {
     text.parse()
 }
 
-/// A count as a figure.
+/// Converts a count to `f64`, saturating at `u32::MAX`.
 fn number(count: u64) -> f64 {
     f64::from(u32::try_from(count).unwrap_or(u32::MAX))
 }
 
-/// Share of the responses that have to be NOERROR.
+/// The minimum share of NOERROR responses.
 const MIN_GOOD_SHARE: f64 = 0.999;

@@ -1,23 +1,22 @@
-//! The machine, and where on it programs run.
+//! Information about the machine, and pinning of programs to cores.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
 
-/// A core, where there are two.
+/// The CPU core to which a process is pinned, on machines with at least two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CpuAffinity {
-    /// The first. knotd moves there by itself, whatever it is told.
+    /// The first core. knotd always pins itself to it.
     First,
-    /// The second.
+    /// The second core.
     Second,
-    /// Whichever the kernel likes.
+    /// No pinning.
     Any,
 }
 
-/// A program and the arguments that bind it to a core, where that can be
-/// done.
+/// Returns the command line that runs `program` pinned to `core`, if pinning is possible.
 pub(crate) fn pinned_command(core: CpuAffinity, program: &str) -> Vec<String> {
     let number = match core {
         CpuAffinity::First if can_pin() => Some("0"),
@@ -29,19 +28,19 @@ pub(crate) fn pinned_command(core: CpuAffinity, program: &str) -> Vec<String> {
     words.map(str::to_owned).collect()
 }
 
-/// Whether programs are bound to cores.
+/// Returns whether programs can be pinned to cores.
 fn can_pin() -> bool {
     cores() > 1 && is_installed("taskset")
 }
 
-/// Whether a program is in one of the usual directories.
+/// Returns whether `program` is in one of the standard directories.
 pub(crate) fn is_installed(program: &str) -> bool {
     DIRECTORIES
         .iter()
         .any(|directory| Path::new(directory).join(program).exists())
 }
 
-/// Says what the machine is, what runs on it, and how busy it is.
+/// Returns lines that describe the machine, the installed servers and the current load.
 pub(crate) fn describe() -> Vec<String> {
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let information = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -70,14 +69,14 @@ pub(crate) fn describe() -> Vec<String> {
     lines
 }
 
-/// How busy the machine is.
+/// Returns a line with the load average, labeled with `when`.
 pub(crate) fn load(when: &str) -> String {
     let average = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let minute = average.split(' ').next().unwrap_or("unknown").to_owned();
     format!("load average of the last minute {when}: {minute}")
 }
 
-/// The line in which a program says its version.
+/// Returns the version line that `program` prints for `flag`, or `None` if it is not installed.
 fn version(program: &str, flag: &str) -> Option<String> {
     let output = Command::new(program)
         .arg(flag)
@@ -91,12 +90,11 @@ fn version(program: &str, flag: &str) -> Option<String> {
         .map(|line| line.trim().to_owned())
 }
 
-/// How many cores there are.
 fn cores() -> usize {
     thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-/// Where programs are.
+/// The directories that are searched for programs.
 const DIRECTORIES: [&str; 6] = [
     "/usr/local/sbin",
     "/usr/local/bin",
@@ -106,7 +104,7 @@ const DIRECTORIES: [&str; 6] = [
     "/bin",
 ];
 
-/// The programs that take part, and what makes them say their version.
+/// The other servers, each with the flag that prints its version.
 const VERSIONS: [(&str, &str); 7] = [
     ("dnsmasq", "--version"),
     ("knotd", "--version"),

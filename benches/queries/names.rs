@@ -1,4 +1,4 @@
-//! The names that all servers know, in the forms that they read.
+//! The benchmark's names, in the file formats of the different servers.
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -6,40 +6,35 @@ use std::net::Ipv4Addr;
 /// The zone of all names.
 pub(crate) const ZONE: &str = "bench.example.org";
 
-/// The address that all names below the wildcard have.
+/// The address of the wildcard record.
 pub(crate) const WILDCARD_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
-/// Names of one address each. All are equally long.
+/// A numbered set of equally long host names, each with one address.
 pub(crate) struct NameSet {
-    /// How many.
     count: u32,
 }
 
-// === impl Names ===
-
 impl NameSet {
-    /// That many names.
     pub(crate) fn new(count: u32) -> Self {
         Self { count }
     }
 
-    /// How many there are.
     pub(crate) fn count(&self) -> u32 {
         self.count
     }
 
-    /// A name that is there, and its address.
+    /// Returns one of the names and its address.
     pub(crate) fn sample(&self) -> (String, Ipv4Addr) {
         let number = self.count / 2;
         (owner(number), address(number))
     }
 
-    /// A hosts file.
+    /// Formats the names as a hosts file.
     pub(crate) fn hosts(&self) -> String {
         self.lines(|text, number| writeln!(text, "{} {}", address(number), owner(number)))
     }
 
-    /// A zone file, with a wildcard besides.
+    /// Formats the names as a zone file, with an additional wildcard.
     pub(crate) fn zone(&self) -> String {
         let head = format!(
             "$ORIGIN {ZONE}.\n$TTL 3600\n\
@@ -50,7 +45,7 @@ impl NameSet {
             .lines(|text, number| writeln!(text, "{}. A {}", owner(number), address(number)))
     }
 
-    /// Local data of unbound.
+    /// Formats the names as Unbound `local-data` lines.
     pub(crate) fn local_data(&self) -> String {
         self.lines(|text, number| {
             let (owner, address) = (owner(number), address(number));
@@ -58,7 +53,7 @@ impl NameSet {
         })
     }
 
-    /// A line for each name.
+    /// Calls `line` for each name and returns the text that it wrote.
     fn lines(&self, line: impl Fn(&mut String, u32) -> std::fmt::Result) -> String {
         let mut text = String::new();
         for number in 0..self.count {
@@ -68,25 +63,25 @@ impl NameSet {
     }
 }
 
-/// A name below the wildcard that no other round asks for.
+/// Returns a name below the wildcard that is unique to `round` and `number`.
 pub(crate) fn below_wildcard(round: u32, number: u32) -> String {
     format!("r{round:04}x{number:07}.wild.{ZONE}")
 }
 
-/// Writes one of `count` names in wire form. Consecutive numbers give names
-/// that are far apart in any file; each comes once before any comes again.
+/// Writes one of `count` names in wire format. Consecutive numbers give names that are far apart in
+/// the files, and each name occurs once before any repeats.
 pub(crate) fn write_known(octets: &mut Vec<u8>, number: u32, count: u32) {
-    // A prime, and no divisor of any round number.
+    // The multiplier is prime, so it is coprime to any round count.
     let spread = u64::from(number) * 1_000_003 % u64::from(count.max(1));
     write_wire(octets, &owner(u32::try_from(spread).unwrap_or(0)));
 }
 
-/// Writes a name below the wildcard in wire form.
+/// Writes a name below the wildcard in wire format.
 pub(crate) fn write_unknown(octets: &mut Vec<u8>, round: u32, number: u32) {
     write_wire(octets, &below_wildcard(round, number));
 }
 
-/// Writes a name in wire form.
+/// Writes a name in wire format.
 fn write_wire(octets: &mut Vec<u8>, name: &str) {
     for label in name.split('.') {
         octets.push(u8::try_from(label.len()).unwrap_or(0));
@@ -95,12 +90,12 @@ fn write_wire(octets: &mut Vec<u8>, name: &str) {
     octets.push(0);
 }
 
-/// A name.
+/// Returns host name `number`.
 fn owner(number: u32) -> String {
     format!("host{number:07}.{ZONE}")
 }
 
-/// Its address.
+/// Returns the address of host `number`.
 fn address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from(0x0a00_0000 + number)
 }

@@ -1,4 +1,4 @@
-//! Arguments.
+//! Command-line arguments of the query benchmark.
 
 use std::collections::HashSet;
 use std::net::SocketAddr;
@@ -14,54 +14,49 @@ use crate::generator::LoadSpec;
 use crate::scenario::QueryScenario;
 use crate::servers;
 
-/// What the program is to do.
+/// The role in which the benchmark executable runs.
 pub(crate) enum RunMode {
-    /// Be the server that sends back what it gets, at this address, in so many
-    /// threads.
+    /// Runs the echo server at this address with this many threads.
     Echo(SocketAddr, u32),
-    /// Be a client.
+    /// Runs the load generator.
     Load(LoadSpec),
-    /// Measure.
+    /// Runs the benchmark itself.
     Measure(QueryBenchOptions),
 }
 
-/// How to measure.
+/// The command-line options of the query benchmark.
 pub(crate) struct QueryBenchOptions {
-    /// Names in the servers.
+    /// The number of names that the servers hold.
     pub(crate) names: u32,
-    /// Rounds of each scenario.
+    /// The number of rounds per scenario.
     pub(crate) rounds: u32,
-    /// Milliseconds that one server is asked for in one round.
+    /// The load duration per server and round, in milliseconds.
     pub(crate) milliseconds: u32,
-    /// This server, and other builds of it.
+    /// The Portolan binaries to measure.
     pub(crate) builds: Vec<PortolanBuild>,
-    /// The peers that take part; all if it is nothing.
+    /// The other servers to measure; empty means all.
     peers: Vec<String>,
-    /// Where to write the tables and the plot; nowhere if there is no place.
+    /// The directory for the tables and the plot, or `None` to only print them.
     pub(crate) write: Option<PathBuf>,
-    /// What is to be measured; all if it is nothing.
+    /// The scenarios to run; empty means all.
     wanted: Vec<String>,
 }
 
-/// A binary of this server.
+/// A Portolan binary to measure, with its label in the reports.
 pub(crate) struct PortolanBuild {
-    /// What reports call it.
     pub(crate) label: String,
-    /// Where it is.
     pub(crate) path: PathBuf,
-    /// Where it comes from, for reports.
+    /// A description of the binary's origin, for reports.
     pub(crate) origin: String,
 }
 
-// === impl Build ===
-
 impl PortolanBuild {
-    /// The binaries that an argument names. The first is the one that is
-    /// measured, the others are called as their files are.
+    /// Parses a comma-separated list of binaries. The first is labeled `portolan`, and the others
+    /// by their file names.
     fn parse(paths: &str) -> anyhow::Result<Vec<Self>> {
         let own = Path::new(BINARY).canonicalize().ok();
         let builds = paths.split(',').enumerate().map(|(number, given)| {
-            // It is started in a directory of its own.
+            // The path must be absolute, because the server starts in its own directory.
             let path = Path::new(given).canonicalize();
             let path = path.with_context(|| given.to_owned())?;
             let label = match (number, path.file_name()) {
@@ -82,10 +77,7 @@ impl PortolanBuild {
     }
 }
 
-// === impl Options ===
-
 impl QueryBenchOptions {
-    /// Reads the arguments.
     pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> anyhow::Result<RunMode> {
         let mut options = Self {
             names: 10_000,
@@ -96,7 +88,7 @@ impl QueryBenchOptions {
             write: None,
             wanted: Vec::new(),
         };
-        // `cargo bench` adds this one to what it is given.
+        // `cargo bench` appends `--bench` to the arguments.
         let mut arguments = arguments.filter(|argument| argument != "--bench");
         while let Some(argument) = arguments.next() {
             if argument == "--load" {
@@ -140,24 +132,24 @@ impl QueryBenchOptions {
         Ok(RunMode::Measure(options))
     }
 
-    /// Whether what a word names is to be measured.
+    /// Returns whether the scenario named `word` is selected.
     pub(crate) fn wants(&self, word: &str) -> bool {
         self.wanted.is_empty() || self.wanted.iter().any(|wanted| wanted == word)
     }
 
-    /// Whether a peer takes part, if it is installed.
+    /// Returns whether the peer `name` is selected.
     pub(crate) fn has_peer(&self, name: &str) -> bool {
         self.peers.is_empty() || self.peers.iter().any(|peer| peer == name)
     }
 }
 
-/// The words that name what can be measured.
+/// Returns the command-line names of all measurements.
 fn words() -> impl Iterator<Item = &'static str> {
     let scenarios = QueryScenario::ALL.into_iter().map(QueryScenario::word);
     scenarios.chain([answers::WORD])
 }
 
-/// What the arguments are.
+/// Returns the usage text.
 fn usage() -> String {
     let words: Vec<_> = words().collect();
     format!(
@@ -169,5 +161,5 @@ fn usage() -> String {
     )
 }
 
-/// The binary that was built with this program.
+/// The Portolan binary that was built with this benchmark.
 const BINARY: &str = env!("CARGO_BIN_EXE_portolan");

@@ -1,7 +1,6 @@
-//! The load of an open loop: queries are sent when it is time, whether those
-//! before were answered or not, and each response is timed from when its query
-//! was due. A server that stops for a moment is blamed for all that were due
-//! meanwhile.
+//! An open-loop load: queries are sent on schedule, whether or not earlier ones were answered.
+//! Latency is measured from the scheduled time, so a server's stall affects all queries that were
+//! due during it.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -10,17 +9,16 @@ use std::time::Instant;
 use crate::generator::LoadResults;
 use crate::generator::QueryGenerator;
 
-/// Queries on their way.
+/// The outstanding queries of an open-loop load, with the results so far.
 struct OutstandingQueries {
-    /// When the query of each id was due; `None` if it is not waited for.
+    /// The scheduled time of the query with each ID, or `None` if it is not outstanding.
     due: Vec<Option<Duration>>,
-    /// What was answered, and how long it took.
+    /// The latencies of the answered queries.
     latencies: Vec<Duration>,
-    /// Counts.
     counts: LoadResults,
 }
 
-/// Asks with a pause after each query, for so long.
+/// Sends one query every `pause` for the duration `length`.
 pub(crate) fn run_load(
     sockets: &[UdpSocket],
     queries: &mut QueryGenerator,
@@ -43,7 +41,7 @@ pub(crate) fn run_load(
             if let Some(slot) = waiting.due.get_mut(usize::from(id)) {
                 *slot = Some(due);
             }
-            // What is refused is lost.
+            // A query that fails to send is counted as lost.
             drop(turn.next().map(|socket| socket.send(queries.octets())));
             due += pause;
             sent += 1;
@@ -65,10 +63,8 @@ pub(crate) fn run_load(
     Ok(counts)
 }
 
-// === impl Waiting ===
-
 impl OutstandingQueries {
-    /// Takes the responses that there are.
+    /// Reads all available responses and records their latencies.
     fn receive(&mut self, socket: &UdpSocket, start: Instant) {
         let mut buffer = [0; 1500];
         while let Ok(length) = socket.recv(&mut buffer) {
@@ -83,7 +79,7 @@ impl OutstandingQueries {
     }
 }
 
-/// So many of a hundred were no slower, in nanoseconds.
+/// Returns a percentile of the `sorted` latencies, in nanoseconds.
 fn percentile(sorted: &[Duration], percent: usize) -> u64 {
     let found = sorted.get(sorted.len() * percent / 100);
     found.map_or(0, |latency| {
@@ -91,11 +87,10 @@ fn percentile(sorted: &[Duration], percent: usize) -> u64 {
     })
 }
 
-/// The time.
 #[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 fn now() -> Instant {
     Instant::now()
 }
 
-/// When a query counts as lost.
+/// The time after which a query is counted as lost.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(300);

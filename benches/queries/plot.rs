@@ -1,4 +1,4 @@
-//! A plot: groups of bars, one of each scenario and one of memory.
+//! An SVG bar chart with one group of bars per scenario and one for memory.
 
 use std::fmt::Write as _;
 
@@ -7,15 +7,14 @@ use crate::rounds::ScenarioResults;
 use crate::scenario::QueryScenario;
 use crate::servers;
 
-/// Bars that are compared with one another.
+/// A titled group of bars that share a scale.
 struct BarGroup {
-    /// What they are.
     title: String,
-    /// The bars: whose, and how long.
+    /// The server name and value of each bar.
     bars: Vec<(String, f64)>,
 }
 
-/// All results as an SVG image.
+/// Renders all results as an SVG image.
 pub(crate) fn svg(all: &[ScenarioResults]) -> String {
     let large = all
         .iter()
@@ -52,7 +51,7 @@ pub(crate) fn svg(all: &[ScenarioResults]) -> String {
             };
             let top = y - LINE * 3 / 4;
             let after = LABEL + width + 6.0;
-            // Three digits say enough.
+            // Show three significant digits.
             let digits = match length {
                 ..10.0 => 2,
                 10.0..100.0 => 1,
@@ -73,10 +72,8 @@ pub(crate) fn svg(all: &[ScenarioResults]) -> String {
     text
 }
 
-// === impl Group ===
-
 impl BarGroup {
-    /// What a scenario is about.
+    /// Builds the group for a scenario's main metric.
     fn for_scenario(results: &ScenarioResults) -> Self {
         let title = results.scenario.title();
         let (what, length): (_, fn(&_) -> _) = match results.scenario {
@@ -94,7 +91,7 @@ impl BarGroup {
         }
     }
 
-    /// The memory that servers take.
+    /// Builds the group for the servers' resident memory.
     fn for_memory(results: &ScenarioResults) -> Self {
         let bars = results.rows.iter().filter(|row| row.name != servers::ECHO);
         Self {
@@ -106,22 +103,19 @@ impl BarGroup {
     }
 }
 
-/// Appends a line.
 fn line(text: &mut String, line: &str) {
     writeln!(text, "{line}").expect("a string takes all");
 }
 
-/// Width of the image.
 const WIDTH: usize = 860;
 
-/// Where bars begin.
+/// The x coordinate at which the bars start.
 const LABEL: f64 = 240.0;
 
-/// Length of the longest bar.
+/// The length of the longest bar.
 const BAR: f64 = 530.0;
 
-/// Height of a line.
 const LINE: usize = 20;
 
-/// Space around all.
+/// The margin around the image.
 const MARGIN: usize = 12;

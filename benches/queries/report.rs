@@ -1,4 +1,4 @@
-//! Tables.
+//! The Markdown tables of the query benchmark.
 
 use crate::answers;
 use crate::answers::AnswerCosts;
@@ -6,7 +6,7 @@ use crate::load::RoundSample;
 use crate::rounds::ScenarioResults;
 use crate::rounds::ServerResults;
 
-/// How to read the tables.
+/// The legend of the tables.
 pub(crate) const NOTES: &str = "
 us/query   The server's CPU time per response in microseconds: the median of all rounds, and their
            quartiles. Compare this figure, because it excludes the client and other processes.
@@ -21,7 +21,7 @@ MiB        Resident memory at the end, summed over the server's processes. Share
            for each process.
 echo       A server that returns each packet unchanged, 32 at a time, to show the kernel's cost.";
 
-/// A page with all tables, in Markdown.
+/// Renders a Markdown page with all tables.
 pub(crate) fn page(
     machine: &[String],
     targets: &str,
@@ -42,12 +42,12 @@ pub(crate) fn page(
         .collect()
 }
 
-/// One table, in Markdown.
+/// Renders the Markdown table of one scenario.
 pub(crate) fn table(results: &ScenarioResults) -> String {
     if results.scenario.is_timed() {
         return timed_table(results);
     }
-    // Without that peer, builds are compared with the first one.
+    // If the reference peer is missing, compare with the first build.
     let peer = results
         .row(results.scenario.peer())
         .or_else(|| results.rows.first());
@@ -75,7 +75,7 @@ pub(crate) fn table(results: &ScenarioResults) -> String {
     text
 }
 
-/// One table of how long answers take, in Markdown.
+/// Renders the Markdown table of a latency scenario.
 fn timed_table(results: &ScenarioResults) -> String {
     let mut text = format!(
         "\n## {}\n\n| server | p50 | p99 | p99, quartiles | qps | us/query | client us | lost % | \
@@ -99,22 +99,22 @@ fn timed_table(results: &ScenarioResults) -> String {
     text
 }
 
-/// What one response costs a server, in microseconds.
+/// Returns a server's median CPU time per response, in microseconds.
 pub(crate) fn cost(row: &ServerResults) -> f64 {
     median(row.samples.iter().map(|sample| sample.cost))
 }
 
-/// How long half of the responses of a server take at most, in microseconds.
+/// Returns the median over all rounds of a server's p50 latency, in microseconds.
 pub(crate) fn p50(row: &ServerResults) -> f64 {
     median(row.samples.iter().map(|sample| sample.p50))
 }
 
-/// How long 99 of 100 responses of a server take at most, in microseconds.
+/// Returns the median over all rounds of a server's p99 latency, in microseconds.
 pub(crate) fn p99(row: &ServerResults) -> f64 {
     median(row.samples.iter().map(|sample| sample.p99))
 }
 
-/// How many times a figure of the peer is that of the server, round by round.
+/// Returns the ratio of the peer's value to our own for each round.
 pub(crate) fn ratios(
     own: &ServerResults,
     peer: &ServerResults,
@@ -124,7 +124,7 @@ pub(crate) fn ratios(
     pairs.map(move |(own, peer)| metric(peer) / metric(own))
 }
 
-/// The figure in the middle; the mean of two where there are two.
+/// Returns the median. For an even count it is the mean of the two middle values.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     let values = sorted(values);
     let middle = values.len() / 2;
@@ -136,21 +136,19 @@ pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     lower.copied().unwrap_or(f64::NAN).midpoint(upper)
 }
 
-/// The figures below which a quarter and three quarters are.
+/// Returns the lower and upper quartiles.
 pub(crate) fn quartiles(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
     let values = sorted(values);
     let at = |index: usize| values.get(index).copied().unwrap_or(f64::NAN);
     (at(values.len() / 4), at(values.len() * 3 / 4))
 }
 
-/// The figures in order.
 fn sorted(values: impl IntoIterator<Item = f64>) -> Vec<f64> {
     let mut values: Vec<f64> = values.into_iter().collect();
     values.sort_by(f64::total_cmp);
     values
 }
 
-/// KiB as MiB.
 pub(crate) fn mebibytes(kib: u64) -> f64 {
     f64::from(u32::try_from(kib).unwrap_or(u32::MAX)) / 1024.0
 }

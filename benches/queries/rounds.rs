@@ -1,5 +1,5 @@
-//! The rounds: each server of a scenario is asked in turn, again and again, so
-//! that a noisy moment meets all of them.
+//! Runs the rounds of a scenario. The servers are loaded in turn in every round, so that noise
+//! affects all of them.
 
 use std::time::Duration;
 
@@ -14,47 +14,40 @@ use crate::scenario::QueryScenario;
 use crate::servers;
 use crate::servers::BenchServer;
 
-/// What came of a scenario.
+/// The measurements of all servers in one scenario.
 pub(crate) struct ScenarioResults {
-    /// What it was.
     pub(crate) scenario: QueryScenario,
-    /// The servers, this one first.
+    /// One row per server, with Portolan first.
     pub(crate) rows: Vec<ServerResults>,
 }
 
-/// What came of one server.
+/// The measurements of one server in one scenario.
 pub(crate) struct ServerResults {
-    /// The server.
     pub(crate) name: String,
-    /// Its rounds.
+    /// One sample per round.
     pub(crate) samples: Vec<RoundSample>,
-    /// Memory at the end, in KiB.
+    /// Resident memory at the end, in KiB.
     pub(crate) resident_kib: u64,
 }
 
-/// A server that is asked in each round.
+/// A server and load setting that is measured once per round, with its samples so far.
 struct MeasurementSeries<'a> {
-    /// The server.
     server: &'a BenchServer,
-    /// Whether names come and go meanwhile.
+    /// Whether container churn is enabled during the load.
     is_churning: bool,
-    /// Time between two queries, where none waits for a response.
+    /// The interval between queries of an open-loop load.
     pause: Duration,
-    /// What came of it.
     samples: Vec<RoundSample>,
 }
 
-// === impl Results ===
-
 impl ScenarioResults {
-    /// What came of a server, if it took part.
+    /// Returns the results of the server `name`, if it was measured.
     pub(crate) fn row(&self, name: &str) -> Option<&ServerResults> {
         self.rows.iter().find(|row| row.name == name)
     }
 }
 
-/// Measures a scenario. `None` if a server is missing that it cannot do
-/// without.
+/// Measures a scenario. Returns `None` if a required program is not installed.
 pub(crate) fn run(
     scenario: QueryScenario,
     options: &QueryBenchOptions,
@@ -71,7 +64,7 @@ pub(crate) fn run(
     for server in &stage.servers {
         let cost = warm_up(scenario, server, &names, stage.client)?;
         let pause = pause(scenario, server, &names, stage.client, cost)?;
-        // Quiet and otherwise, if it can be otherwise.
+        // Measure without churn, and also with it if the server supports that.
         let ways = if server.has_churn() { 2 } else { 1 };
         turns.extend(
             [false, true]
@@ -87,7 +80,7 @@ pub(crate) fn run(
     }
     let milliseconds = u64::from(options.milliseconds);
     for round in 1..=scenario.rounds(options.rounds) {
-        // Nobody is always the first.
+        // Rotate which server goes first.
         let start = usize::try_from(round)? % turns.len();
         let (last, first) = turns.split_at_mut(start);
         for turn in first.iter_mut().chain(last) {
@@ -120,8 +113,8 @@ pub(crate) fn run(
     }))
 }
 
-/// The pause between queries that do not wait for responses, to a server of
-/// which a response cost so many microseconds when it was asked without one.
+/// Returns the interval between open-loop queries. `cost` is the server's CPU time per response
+/// under a closed-loop load, in microseconds.
 fn pause(
     scenario: QueryScenario,
     server: &BenchServer,
@@ -132,7 +125,7 @@ fn pause(
     if scenario != QueryScenario::Latency {
         return Ok(PAUSE);
     }
-    // The less there is to do, the less is done at a time.
+    // Measure again, because a lighter load means smaller batches and a higher cost.
     let mut pause = half_load_interval(cost);
     for _ in 0..2 {
         let run = LoadSpec {
@@ -147,13 +140,12 @@ fn pause(
     Ok(pause)
 }
 
-/// The pause that leaves half of a core free.
+/// Returns the query interval that uses half a core at `cost` microseconds per response.
 fn half_load_interval(cost: f64) -> Duration {
     Duration::from_secs_f64(cost * 2.0 / 1e6)
 }
 
-/// Asks a server for everything once, so that nothing is new to it. Gives the
-/// microseconds that a response costs it.
+/// Warms up a server's caches and returns its CPU time per response, in microseconds.
 fn warm_up(
     scenario: QueryScenario,
     server: &BenchServer,
@@ -172,7 +164,7 @@ fn warm_up(
         milliseconds: if is_short { 300 } else { 0 },
     };
     let cost = load::measure(server, &run, client)?.cost;
-    // dnsdist keeps answers apart by how they were asked for.
+    // dnsdist caches answers separately for each transport.
     if let shape @ LoadShape::Encrypted(_) = scenario.shape(PAUSE) {
         load::measure(
             server,
@@ -187,5 +179,5 @@ fn warm_up(
     Ok(cost)
 }
 
-/// The pause of an open loop that is the same for all.
+/// The open-loop query interval of scenarios that use a fixed rate.
 const PAUSE: Duration = Duration::from_micros(50);

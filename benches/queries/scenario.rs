@@ -1,4 +1,4 @@
-//! What is measured: servers and queries.
+//! The scenarios of the query benchmark: their servers and their loads.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -18,61 +18,56 @@ use crate::servers::PortolanVariant;
 use crate::servers::ServerPlacement;
 use crate::servers::ServerRole;
 
-/// What is asked of the servers.
+/// A combination of server role, transport and load that the query benchmark measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QueryScenario {
-    /// Names that the servers know themselves, asked by many clients.
+    /// Local names, queried by many clients.
     Many,
-    /// The same, in bursts from few clients.
+    /// Local names, in bursts from a few clients.
     Few,
-    /// The same as the first, with EDNS.
+    /// Like `Many`, with EDNS.
     Edns,
-    /// The same as the first, over IPv6.
+    /// Like `Many`, over IPv6.
     V6,
-    /// The same names, over TCP.
+    /// Local names over TCP.
     Tcp,
-    /// Like the first, with 100,000 names.
+    /// Like `Many`, with 100,000 names.
     Large,
-    /// Like the first, of two workers on the cores that the client uses, too.
+    /// Like `Many`, with two workers that share their cores with the client.
     Two,
-    /// Names of another server, which they have asked before.
+    /// Forwarded names that are all cached.
     CacheHit,
-    /// Names of another server that nobody has asked for, without a cache.
+    /// Forwarded names that are each queried once, without a cache.
     CacheMiss,
-    /// Names in the cache, over TLS.
+    /// Cached names over TLS.
     Tls,
-    /// The same over HTTPS.
+    /// Cached names over HTTPS.
     Https,
-    /// Full handshakes with a key of P-256.
+    /// Full TLS handshakes with a P-256 key.
     Handshake,
-    /// How long answers take at half of what a server can do.
+    /// Latency at half of a server's capacity.
     Latency,
-    /// How long they take of 100,000 names, while names come and go.
+    /// Latency with 100,000 names during container churn.
     Churn,
 }
 
-/// The servers of a scenario.
+/// The running servers of a scenario, and the core for its client.
 pub(crate) struct ScenarioSetup {
-    /// Those that are measured.
+    /// The servers that are measured.
     pub(crate) servers: Vec<BenchServer>,
-    /// The one that they ask, if they do.
+    /// Their upstream, in forwarding scenarios.
     _upstream: Option<BenchServer>,
     /// The core that the client runs on.
     pub(crate) client: CpuAffinity,
 }
 
-/// The servers that take part.
+/// A builder that starts the servers that the options select.
 struct ServerListBuilder<'a> {
-    /// Who may.
     options: &'a QueryBenchOptions,
-    /// Those that were started.
     started: Vec<BenchServer>,
 }
 
-// === impl Cast ===
-
 impl<'a> ServerListBuilder<'a> {
-    /// Nobody yet.
     fn new(options: &'a QueryBenchOptions) -> Self {
         Self {
             options,
@@ -80,7 +75,7 @@ impl<'a> ServerListBuilder<'a> {
         }
     }
 
-    /// Starts the builds of this server.
+    /// Starts a server for each Portolan build.
     fn add_builds(
         &mut self,
         start: impl Fn(&PortolanBuild) -> anyhow::Result<BenchServer>,
@@ -91,7 +86,7 @@ impl<'a> ServerListBuilder<'a> {
         Ok(())
     }
 
-    /// Starts a peer that may take part, if it is installed.
+    /// Starts the peer `name` if it is selected and installed.
     fn add(
         &mut self,
         name: &str,
@@ -104,10 +99,7 @@ impl<'a> ServerListBuilder<'a> {
     }
 }
 
-// === impl Scenario ===
-
 impl QueryScenario {
-    /// All of them.
     pub(crate) const ALL: [Self; 14] = [
         Self::Many,
         Self::Few,
@@ -125,7 +117,7 @@ impl QueryScenario {
         Self::Churn,
     ];
 
-    /// What arguments call it.
+    /// Returns the scenario's name on the command line.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Many => "many",
@@ -145,7 +137,7 @@ impl QueryScenario {
         }
     }
 
-    /// What reports call it.
+    /// Returns the scenario's title in reports.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Many => "local names, 192 sockets with one query each",
@@ -167,7 +159,7 @@ impl QueryScenario {
         }
     }
 
-    /// The server that ratios refer to.
+    /// Returns the name of the server that ratios refer to.
     pub(crate) fn peer(self) -> &'static str {
         match self {
             Self::Tcp => servers::KNOT,
@@ -179,12 +171,12 @@ impl QueryScenario {
         }
     }
 
-    /// Whether it is about how long answers take.
+    /// Returns whether the scenario measures latency.
     pub(crate) fn is_timed(self) -> bool {
         matches!(self, Self::Latency | Self::Churn)
     }
 
-    /// How many names there are, where one may choose.
+    /// Returns the scenario's names: `requested` many, unless the scenario fixes the number.
     pub(crate) fn names(self, requested: u32) -> NameSet {
         NameSet::new(match self {
             Self::Large | Self::Churn => MANY_NAMES,
@@ -192,18 +184,18 @@ impl QueryScenario {
         })
     }
 
-    /// How many rounds there are, where one may choose.
+    /// Returns the number of rounds, scaled from `requested`.
     pub(crate) fn rounds(self, requested: u32) -> u32 {
         match self {
-            // What is slow is rare, and there is one server.
+            // Slow responses are rare, and there is only one server to measure.
             Self::Churn => requested * 3,
-            // Each takes a second or two.
+            // Each round takes a second or two.
             Self::Tls | Self::Https | Self::Handshake => requested.div_ceil(5),
             _ => requested,
         }
     }
 
-    /// What the servers speak beside plain DNS.
+    /// Returns the encrypted transport that the servers offer, if any.
     fn encryption(self) -> Option<EncryptedTransport> {
         match self {
             Self::Tls | Self::Handshake => Some(EncryptedTransport::Tls),
@@ -212,8 +204,7 @@ impl QueryScenario {
         }
     }
 
-    /// How queries come; with a pause after each, where none waits for a
-    /// response.
+    /// Returns the load shape. `pause` is the query interval of open-loop loads.
     pub(crate) fn shape(self, pause: Duration) -> LoadShape {
         match self {
             Self::Few => LoadShape::Few,
@@ -226,7 +217,7 @@ impl QueryScenario {
         }
     }
 
-    /// What is asked in a round.
+    /// Returns the names to query in `round`.
     pub(crate) fn selection(self, names: &NameSet, round: u32) -> NameSelection {
         match self {
             Self::CacheMiss => NameSelection::Unknown(round),
@@ -234,12 +225,12 @@ impl QueryScenario {
         }
     }
 
-    /// Whether no name is asked for twice.
+    /// Returns whether every name is queried only once.
     pub(crate) fn is_miss(self) -> bool {
         self == Self::CacheMiss
     }
 
-    /// A name that the servers answer, and its address.
+    /// Returns a name that the servers resolve, and its address.
     pub(crate) fn sample(self, names: &NameSet) -> (String, Ipv4Addr) {
         match self {
             Self::CacheMiss => (names::below_wildcard(9_999, 0), names::WILDCARD_ADDRESS),
@@ -247,7 +238,7 @@ impl QueryScenario {
         }
     }
 
-    /// Starts the servers. `None` if one is missing that the others need.
+    /// Starts the servers. Returns `None` if a required program is not installed.
     pub(crate) fn start_servers(
         self,
         names: &NameSet,
@@ -260,15 +251,15 @@ impl QueryScenario {
         if encryption.is_none() && !matches!(self, Self::CacheHit | Self::CacheMiss) {
             return self.start_local_servers(names, options).map(Some);
         }
-        // Knot is the upstream and shares the core of the client.
+        // Knot is the upstream and shares the client's core.
         let Some(upstream) = servers::knot(names, ServerPlacement::on(CpuAffinity::First))? else {
             return Ok(None);
         };
         let (name, address) = self.sample(names);
         upstream.await_answer(&name, address)?;
         let cache_size = match self {
-            // A cache that is full of names that nobody asks for again would
-            // be measured instead: dnsmasq's grows slow.
+            // Disable the cache. Otherwise a cache full of unused names would be measured, and
+            // dnsmasq's becomes slow.
             Self::CacheMiss => 0,
             _ => names.count().saturating_mul(4),
         };
@@ -298,7 +289,7 @@ impl QueryScenario {
         }))
     }
 
-    /// Starts the servers that know the names themselves.
+    /// Starts the servers that serve the names locally.
     fn start_local_servers(
         self,
         names: &NameSet,
@@ -306,7 +297,7 @@ impl QueryScenario {
     ) -> anyhow::Result<ScenarioSetup> {
         let role = ServerRole::Local(names);
         let placement = ServerPlacement {
-            // Knot has the first core whatever it is told, so all have it.
+            // Knot always pins itself to the first core, so all servers use that one.
             core: if self == Self::Two {
                 CpuAffinity::Any
             } else {
@@ -337,11 +328,11 @@ impl QueryScenario {
                 servers::coredns(role, placement, false)
             })?;
         }
-        // The slower ones do not take part in everything: that takes time.
+        // The slower servers skip some scenarios to save time.
         if !matches!(self, Self::Churn | Self::Edns | Self::V6) {
             servers.add(servers::NAMED, || servers::named(role, names, placement))?;
         }
-        // It has one thread, and starts a process for each connection.
+        // dnsmasq has one thread and forks for each connection.
         if matches!(self, Self::Many | Self::Few | Self::Large | Self::Latency) {
             servers.add(servers::DNSMASQ, || servers::dnsmasq(role, placement))?;
         }
@@ -360,5 +351,5 @@ impl QueryScenario {
     }
 }
 
-/// Names of the scenarios with many names.
+/// The number of names in the large scenarios.
 const MANY_NAMES: u32 = 100_000;

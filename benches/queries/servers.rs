@@ -1,6 +1,5 @@
-//! This server and the echo server, and what all servers have in common. Each
-//! is configured so that the comparison is fair: as many workers, no rate
-//! limit, no log of queries, the same names.
+//! Portolan, the echo server, and the code that all benchmarked servers share. For a fair
+//! comparison all have the same workers and names, no rate limit and no query log.
 
 #[path = "servers/peers.rs"]
 mod peers;
@@ -47,109 +46,97 @@ pub(crate) use peers::nsd;
 pub(crate) use peers::recursor;
 pub(crate) use peers::unbound;
 
-/// A server at work.
+/// A running DNS server that the query benchmark measures.
 pub(crate) struct BenchServer {
-    /// What reports call it.
+    /// The name in reports.
     name: String,
-    /// Where it listens.
     address: SocketAddr,
-    /// Its process.
     process: TestProcess,
-    /// What changes while it is asked.
+    /// The container churn, if this server has a fake engine.
     churn: Option<ContainerChurn>,
 }
 
-/// Where a server runs.
+/// The core, address family, worker count and encryption of a benchmarked server.
 #[derive(Clone, Copy)]
 pub(crate) struct ServerPlacement {
-    /// The core.
     pub(crate) core: CpuAffinity,
-    /// Whether it listens on `::1`, and not on 127.0.0.1.
+    /// Whether the server listens on `::1` instead of 127.0.0.1.
     pub(crate) v6: bool,
-    /// Threads that answer.
+    /// The number of worker threads.
     pub(crate) workers: u32,
-    /// What it speaks beside plain DNS, with `cert.pem` and `key.pem`.
+    /// The encrypted transport to offer in addition to plain DNS, with `cert.pem` and `key.pem`.
     pub(crate) encryption: Option<EncryptedTransport>,
 }
 
-/// How this server is set up, other than by default.
+/// A configuration variant of Portolan in the query benchmark.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PortolanVariant {
-    /// By default, with metrics.
+    /// The default configuration, with metrics.
     Default,
     /// Without metrics.
     NoMetrics,
     /// Without GRO and GSO.
     NoSegments,
-    /// With an engine whose containers can come and go.
+    /// With a fake engine for container churn.
     Churn,
 }
 
-/// What a server does.
+/// The role of a benchmarked server: serving names locally or forwarding.
 #[derive(Clone, Copy)]
 pub(crate) enum ServerRole<'a> {
-    /// It knows the names itself.
+    /// Serves these names locally.
     Local(&'a NameSet),
-    /// It asks the server at this port, and keeps at most so many answers;
-    /// unbound cannot be told to keep none.
+    /// Forwards to this port and caches at most this many answers. Unbound's cache cannot be
+    /// disabled.
     Forwarder(u16, u32),
 }
 
-/// A program, its files and where it runs.
+/// The program, arguments, files and address with which a server is started.
 struct ServerCommand {
-    /// What reports call it.
     name: String,
-    /// The program.
     program: String,
-    /// Its arguments.
     arguments: String,
-    /// The files it reads.
+    /// The names and contents of its configuration files.
     files: Vec<(&'static str, String)>,
-    /// Where it listens.
     address: SocketAddr,
 }
 
-// === impl Server ===
-
 impl BenchServer {
-    /// Name in reports.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Where it listens.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Whether there can be changes.
+    /// Returns whether the server has an engine for container churn.
     pub(crate) fn has_churn(&self) -> bool {
         self.churn.is_some()
     }
 
-    /// Begins or ends changes, if there can be any.
+    /// Enables or disables container churn, if the server has an engine.
     pub(crate) fn set_churn(&self, is_on: bool) {
         if let Some(churn) = &self.churn {
             churn.set(is_on);
         }
     }
 
-    /// Whether it sends back what it gets.
+    /// Returns whether this is the echo server.
     pub(crate) fn is_echo(&self) -> bool {
         self.name == ECHO
     }
 
-    /// Process id.
     pub(crate) fn pid(&self) -> u32 {
         self.process.pid()
     }
 
-    /// Memory in KiB.
+    /// Returns the resident memory of the server's processes, in KiB.
     pub(crate) fn resident_kib(&self) -> anyhow::Result<u64> {
         account::resident_kib(self.pid())
     }
 
-    /// Waits until the server answers a name as it should.
+    /// Waits until the server resolves `name` to `address`.
     pub(crate) fn await_answer(&self, name: &str, address: Ipv4Addr) -> anyhow::Result<()> {
         let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
         let answered = process::wait_for(|| {
@@ -171,8 +158,7 @@ impl BenchServer {
     }
 }
 
-/// This server, with everything on that it has on by default, or as a variant
-/// says.
+/// Starts Portolan with its default features, modified by `variant`.
 pub(crate) fn portolan(
     build: &PortolanBuild,
     role: ServerRole<'_>,
@@ -184,7 +170,7 @@ pub(crate) fn portolan(
     let (stage, files) = match role {
         ServerRole::Local(names) => (
             match variant {
-                // What it does not know, the containers may.
+                // Names that are not in the file may belong to containers.
                 PortolanVariant::Churn => "hosts hosts.txt {\n fallthrough\n }".to_owned(),
                 _ => "hosts hosts.txt".to_owned(),
             },
@@ -211,7 +197,7 @@ pub(crate) fn portolan(
         _ => "on",
     };
     let containers = match variant {
-        // Names that stayed on would go while another server is asked.
+        // Lingering names would expire while another server is being measured.
         PortolanVariant::Churn => format!(
             "docker-cluster {{\n docker_socket unix://{}\n host_ip 192.0.2.7\n linger 0\n }}",
             socket.display()
@@ -248,7 +234,7 @@ pub(crate) fn portolan(
     })
 }
 
-/// This program as the server that sends back what it gets.
+/// Starts this program as the echo server.
 pub(crate) fn echo(placement: ServerPlacement) -> anyhow::Result<Option<BenchServer>> {
     let program = std::env::current_exe().context("where this program is")?;
     let program = program.to_str().context("a path in UTF-8")?;
@@ -271,10 +257,8 @@ pub(crate) fn echo(placement: ServerPlacement) -> anyhow::Result<Option<BenchSer
     Ok(Some(server))
 }
 
-// === impl Place ===
-
 impl ServerPlacement {
-    /// An IPv4 server of one worker on a core.
+    /// Returns a placement for an IPv4 server with one worker on `core`.
     pub(crate) fn on(core: CpuAffinity) -> Self {
         Self {
             core,
@@ -284,7 +268,7 @@ impl ServerPlacement {
         }
     }
 
-    /// A free port here.
+    /// Returns a loopback address of the right family with a free port.
     fn address(self) -> SocketAddr {
         let ip: IpAddr = if self.v6 {
             Ipv6Addr::LOCALHOST.into()
@@ -295,10 +279,8 @@ impl ServerPlacement {
     }
 }
 
-// === impl Plan ===
-
 impl ServerCommand {
-    /// Starts the server if it is installed.
+    /// Starts the server, or returns `None` if it is not installed.
     fn start_if_installed(self, placement: ServerPlacement) -> anyhow::Result<Option<BenchServer>> {
         if !machine::is_installed(&self.program) {
             return Ok(None);
@@ -306,8 +288,8 @@ impl ServerCommand {
         self.start(placement).map(Some)
     }
 
-    /// Starts the server, in a directory with its files. A shell makes way for
-    /// it, so that arguments may speak of `$PWD`.
+    /// Starts the server in a directory with its files. It is started through a shell, so that
+    /// arguments may use `$PWD`.
     fn start(self, placement: ServerPlacement) -> anyhow::Result<BenchServer> {
         let words = machine::pinned_command(placement.core, "sh");
         let (first, rest) = words.split_first().context("no program")?;
@@ -331,32 +313,32 @@ impl ServerCommand {
     }
 }
 
-/// Name of the server that sends back what it gets.
+/// The report name of the echo server.
 pub(crate) const ECHO: &str = "echo";
 
-/// Name of this server as it is by default.
+/// The report name of Portolan with the default configuration.
 pub(crate) const PORTOLAN: &str = "portolan";
 
-/// The same without metrics.
+/// The report name of Portolan without metrics.
 pub(crate) const NO_METRICS: &str = "portolan, no metrics";
 
-/// The same without GRO and GSO.
+/// The report name of Portolan without GRO and GSO.
 pub(crate) const NO_SEGMENTS: &str = "portolan, no GSO";
 
-/// The same while names come and go.
+/// The report name of Portolan during container churn.
 pub(crate) const CHURNING: &str = "portolan, 100 changes/s";
 
-/// What a build of this server is called while names come and go.
+/// Returns the report name of the build `label` during container churn.
 pub(crate) fn churning(label: &str) -> String {
     CHURNING.replace(PORTOLAN, label)
 }
 
-/// What a build of this server is called as a variant.
+/// Returns the report name of a variant of `build`.
 fn variant_of(variant: &str, build: &PortolanBuild) -> String {
     variant.replace(PORTOLAN, &build.label)
 }
 
-/// The names of the others.
+/// The report names of the other servers.
 pub(crate) const PEERS: [&str; 9] = [
     KNOT, NSD, UNBOUND, DNSMASQ, NAMED, DNSDIST, RECURSOR, COREDNS, ECHO,
 ];

@@ -1,4 +1,4 @@
-//! The load over TCP: connections with one query outstanding each.
+//! The TCP load: connections with one query outstanding each.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -13,7 +13,7 @@ use anyhow::ensure;
 use crate::generator::LoadResults;
 use crate::generator::QueryGenerator;
 
-/// Asks over so many connections, for so long.
+/// Sends queries over `connections` connections for the duration `length`.
 pub(crate) fn run_load(
     server: SocketAddr,
     connections: usize,
@@ -44,7 +44,7 @@ pub(crate) fn run_load(
     Ok(counts)
 }
 
-/// Receives a response, by one call if it comes in one piece.
+/// Receives a response, with one system call if it arrives in one piece.
 fn receive<'a>(stream: &mut TcpStream, buffer: &'a mut [u8; 1500]) -> anyhow::Result<&'a [u8]> {
     let mut filled = 0;
     loop {
@@ -77,11 +77,10 @@ fn send(
     Ok(stream.write_all(frame)?)
 }
 
-/// The time.
 #[expect(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
 fn now() -> Instant {
     Instant::now()
 }
 
-/// A server that says nothing for so long is broken.
+/// The time without a response after which a server is considered broken.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! What the project wants to reach, and whether it does.
+//! The project's performance targets, and whether they are met.
 
 use crate::answers::AnswerCosts;
 use crate::load::RoundSample;
@@ -7,44 +7,39 @@ use crate::rounds::ScenarioResults;
 use crate::scenario::QueryScenario;
 use crate::servers;
 
-/// Something to reach in a scenario.
+/// A performance goal for one scenario and Portolan variant.
 struct PerformanceTarget {
-    /// Where.
     scenario: QueryScenario,
-    /// What.
+    /// The label in the table.
     what: &'static str,
-    /// By which of our variants.
+    /// The report name of the Portolan variant that must meet the target.
     own: &'static str,
-    /// How.
     bar: TargetThreshold,
 }
 
-/// What is to be reached.
+/// The limit that a performance target sets, usually relative to a peer.
 #[derive(Clone, Copy)]
 enum TargetThreshold {
-    /// At least so many times the responses that a peer has for the same
-    /// processor time.
+    /// At least this multiple of the peer's responses per CPU time.
     Responses(f64, &'static str),
-    /// At most so many times the processor time that a peer takes.
+    /// At most this multiple of the peer's CPU time.
     Cost(f64, &'static str),
-    /// At most so many times the time in which half of the responses of a peer
-    /// come.
+    /// At most this multiple of the peer's median latency.
     P50(f64, &'static str),
-    /// The same of 99 in 100.
+    /// At most this multiple of the peer's p99 latency.
     P99(f64, &'static str),
-    /// At most so many MiB.
+    /// At most this many MiB of resident memory.
     Memory(f64),
 }
 
-/// What was reached.
+/// The measured value for a performance target, and whether it meets the target.
 struct TargetResult {
-    /// In short.
+    /// The formatted value.
     text: String,
-    /// Whether it is enough.
     is_met: bool,
 }
 
-/// All of them, in Markdown.
+/// Renders the Markdown table of all targets.
 pub(crate) fn table(all: &[ScenarioResults], answers: Option<&AnswerCosts>) -> String {
     let head = "\n## Targets\n\n| | bar | measured | |\n|---|---|---|---|\n".to_owned();
     let rows = TARGETS.iter().map(|target| {
@@ -67,7 +62,7 @@ pub(crate) fn table(all: &[ScenarioResults], answers: Option<&AnswerCosts>) -> S
     [head].into_iter().chain(rows).chain(answers).collect()
 }
 
-/// A line of the table.
+/// Renders one row of the table.
 fn line(what: &str, bar: &str, reached: Result<TargetResult, String>) -> String {
     let (text, verdict) = match reached {
         Ok(TargetResult { text, is_met: true }) => (text, "met".to_owned()),
@@ -77,10 +72,8 @@ fn line(what: &str, bar: &str, reached: Result<TargetResult, String>) -> String 
     format!("| {what} | {bar} | {text} | {verdict} |\n")
 }
 
-// === impl Target ===
-
 impl PerformanceTarget {
-    /// What was reached, or why nothing was.
+    /// Returns the result for this target, or the reason why it was not measured.
     fn reached(&self, all: &[ScenarioResults]) -> Result<TargetResult, String> {
         let mut all = all.iter();
         let results = all.find(|results| results.scenario == self.scenario);
@@ -127,10 +120,8 @@ impl PerformanceTarget {
     }
 }
 
-// === impl Bar ===
-
 impl TargetThreshold {
-    /// In words.
+    /// Describes the threshold for the table.
     fn text(self) -> String {
         match self {
             Self::Responses(times, peer) => format!("at least {times} of {peer}"),
@@ -142,12 +133,12 @@ impl TargetThreshold {
     }
 }
 
-/// Why there is nothing where not everything was to be measured.
+/// Returns the reason given for targets whose scenario was not selected.
 fn left_out() -> String {
     "left out".to_owned()
 }
 
-/// A target of this server by default.
+/// Creates a target for the default Portolan variant.
 const fn target(
     scenario: QueryScenario,
     what: &'static str,
@@ -161,7 +152,7 @@ const fn target(
     }
 }
 
-/// Where and what, in the order of the table.
+/// All targets, in table order.
 const TARGETS: [PerformanceTarget; 28] = [
     target(
         QueryScenario::Many,
@@ -317,10 +308,10 @@ const TARGETS: [PerformanceTarget; 28] = [
     ),
 ];
 
-/// Nanoseconds that an answer of a table of so many names may take.
+/// The target nanoseconds per answer, by the number of names in the table.
 const USER_SPACE: [(u32, f64); 2] = [(10_000, 100.0), (100_000, 150.0)];
 
-/// Names of targets.
+/// The labels of the targets.
 const MANY: &str = "local, many sources";
 const PLAIN: &str = "local, bursts, without GSO";
 const FEW: &str = "local, bursts";

@@ -1,6 +1,5 @@
-//! Without a build script, cargo would pass the build dependencies by.
+//! An empty build script. Without one, cargo would ignore the build dependencies.
 
-/// Builds nothing.
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
 }

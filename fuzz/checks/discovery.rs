@@ -1,4 +1,5 @@
-//! Discovery packets: the sender has a printable name of bounded length, and encoding is lossless.
+//! Checks discovery packets: the sender has a printable name of bounded length, and encoding is
+//! lossless.
 
 use super::{MAX, Packet, Sender};
 use crate::member::{MAX_NAME, MemberId};

@@ -1,10 +1,12 @@
-//! DNSSEC key files: a key is accepted only with its own private part, and no error shows that.
+//! Checks DNSSEC key files: a key is accepted only with its own private part, and no error reveals
+//! that part.
 
 use portolan_proto::{Class, Rtype, Section};
 use portolan_zone::dnssec::ZoneKey;
 use portolan_zone::{InputFile, ParseError, read_record};
 
-/// The first line of a name counts, so these lines replace the secret of any kind of key.
+/// The first line for each field wins, so prepending these lines replaces the secret of any kind of
+/// key.
 const OTHER_SECRET: &[u8] = b"PrivateKey: AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n\
                               Prime1: AQEB\n";
 
@@ -36,7 +38,7 @@ pub(crate) fn check(input: &[u8]) -> bool {
                 assert_eq!(&*error.file, "K.private");
                 let private = String::from_utf8_lossy(private);
                 let words = private.split(|c: char| !c.is_ascii_alphanumeric());
-                // No word of a message is this long.
+                // No word in an error message is this long.
                 for word in words.filter(|word| word.len() >= 20) {
                     assert!(!message.contains(word), "{message}");
                 }

@@ -1,4 +1,4 @@
-//! What an upstream sends: read or refused, and passed on within the limit.
+//! Checks upstream responses: each is parsed or rejected, and is relayed within the size limit.
 
 use portolan_proto::EdnsReply;
 use portolan_proto::Message;
@@ -6,7 +6,7 @@ use portolan_proto::Query;
 use portolan_proto::ResponseHeader;
 use portolan_proto::ResponseWriter;
 
-/// Reads what an upstream sends, and passes it on.
+/// Parses an upstream response, modifies it as the cache does, and relays it.
 pub(crate) fn check(octets: &[u8]) {
     let Ok(mut message) = Message::parse(octets.to_vec()) else {
         return;
@@ -27,7 +27,7 @@ pub(crate) fn check(octets: &[u8]) {
     relay(&message);
 }
 
-/// Passes the message on to one who asked its question.
+/// Relays the message to a client that sent the same question, with and without EDNS.
 fn relay(message: &Message) {
     let Some((qname, qtype, qclass)) = message.question() else {
         return;

@@ -1,4 +1,4 @@
-//! What a client sends: read or refused, and answered within the limit.
+//! Checks client queries: each is parsed or rejected, and is answered within the size limit.
 
 use portolan_proto::Ede;
 use portolan_proto::EdnsReply;
@@ -16,7 +16,7 @@ use portolan_proto::Rrset;
 use portolan_proto::Section;
 use portolan_proto::SimpleQuery;
 
-/// Reads what a client sends, and answers it.
+/// Parses a client query and writes a response.
 pub(crate) fn check(octets: &[u8]) {
     let mut qname = Qname::default();
     if let Some(simple) = SimpleQuery::read(octets, &mut qname) {
@@ -31,11 +31,11 @@ pub(crate) fn check(octets: &[u8]) {
         }
         Err(QueryReadError::Ignore) => return,
     }
-    // An answer is never a query: servers would talk for ever.
+    // A response must never parse as a query, or two servers could answer each other forever.
     assert!(matches!(Query::read(&out), Err(QueryReadError::Ignore)));
 }
 
-/// What the short way reads, the long way reads alike.
+/// Checks that the fast path and the general path parse a query identically.
 fn agree(simple: &SimpleQuery<'_>, qname: Qname, octets: &[u8]) {
     let query = Query::read(octets).expect("what is ordinary is a query");
     assert_eq!(qname, query.qname);
@@ -49,7 +49,7 @@ fn agree(simple: &SimpleQuery<'_>, qname: Qname, octets: &[u8]) {
     assert_eq!(simple.room(1232), query.udp_limit(1232) - rest);
 }
 
-/// Answers in every way there is.
+/// Writes a response with aliases, addresses, a SOA and EDNS options, and checks that it parses.
 fn answer(out: &mut Vec<u8>, query: &Query<'_>) {
     assert_eq!(query.qname.to_name().as_wire(), query.qname.as_wire());
     assert!(query.qname.to_string().ends_with('.'));

@@ -1,4 +1,4 @@
-//! Incoming zone transfers: an accepted zone can be passed on and stored without a change.
+//! Checks incoming zone transfers: an accepted zone can be transferred onward and stored unchanged.
 
 use std::sync::{Arc, LazyLock};
 

@@ -1,4 +1,4 @@
-//! TSIG records: only what the owner of the key signed is verified.
+//! Checks TSIG records: only messages that were signed with the key are verified.
 
 use std::hash::{DefaultHasher, Hasher as _};
 
@@ -80,8 +80,8 @@ fn sign_and_tamper(input: &[u8]) -> bool {
     if !matches!(TsigRecord::find(&request), Ok(Some(found)) if found.start == input.len()) {
         return false;
     }
-    // Flips one bit behind the ID. Names in the TSIG record may differ in case, so that is
-    // no change.
+    // Flips one bit after the ID. Names in the TSIG record are case-insensitive, so a case flip
+    // there is not a change.
     let tamper = |signed: &[u8]| {
         let at = 2 + usize::from(u16::from_be_bytes([high, low])) % (signed.len() - 2);
         let mut tampered = signed.to_vec();

@@ -1,4 +1,4 @@
-//! TSIG key files: comments change nothing, and no error shows a secret.
+//! Checks TSIG key files: comments change nothing, and no error reveals a secret.
 
 use std::fs;
 use std::path::Path;
@@ -29,7 +29,7 @@ pub(crate) fn check(directory: &Path, input: &[u8]) -> bool {
             assert!(!message.contains(is_control), "{message:?}");
             let text = String::from_utf8_lossy(input);
             let words = text.split(|c: char| !c.is_ascii_alphanumeric());
-            // No word of a message is this long.
+            // No word in an error message is this long.
             for word in words.filter(|word| word.len() >= 20) {
                 assert!(!message.contains(word), "{message}");
             }
@@ -37,8 +37,6 @@ pub(crate) fn check(directory: &Path, input: &[u8]) -> bool {
         }
     }
 }
-
-// === impl NoVariables ===
 
 impl Environment for EmptyEnvironment {
     fn value(&self, _: &str) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Discovery packets of the cluster.
+//! Fuzzes the cluster's discovery packets.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! The two files of a DNSSEC key.
+//! Fuzzes the two files of a DNSSEC key.
 
 #![no_main]
 

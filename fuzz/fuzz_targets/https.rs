@@ -1,4 +1,5 @@
-//! A request of DNS over HTTPS: refused, or its message is treated as any query is.
+//! Fuzzes DNS-over-HTTPS requests: each is rejected, or its message is checked like any other
+//! query.
 
 #![no_main]
 
@@ -23,7 +24,7 @@ fuzz_target!(|octets: &[u8]| {
     }
 });
 
-/// A request of HTTP/1.1, by the parser that hyper has.
+/// Parses an HTTP/1.1 request with the parser that hyper uses.
 fn parse(octets: &[u8]) -> Option<Request<&[u8]>> {
     let mut headers = [httparse::EMPTY_HEADER; 16];
     let mut parsed = httparse::Request::new(&mut headers);

@@ -1,4 +1,4 @@
-//! Labels and environment variables of containers.
+//! Fuzzes the labels and environment variables of containers.
 
 #![no_main]
 

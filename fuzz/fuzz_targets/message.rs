@@ -1,4 +1,4 @@
-//! What an upstream sends: read or refused, and passed on within the limit.
+//! Fuzzes the parsing and relaying of upstream responses.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Ownership records in the zones of other servers.
+//! Fuzzes the ownership records found in other servers' zones.
 
 #![no_main]
 

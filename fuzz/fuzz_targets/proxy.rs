@@ -1,4 +1,5 @@
-//! What a connection or a datagram begins with: a header ends within it, whatever follows.
+//! Fuzzes PROXY protocol headers: a complete header parses the same way regardless of what follows
+//! it.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What a client sends: read or refused, and answered within the limit.
+//! Fuzzes the parsing and answering of client queries.
 
 #![no_main]
 

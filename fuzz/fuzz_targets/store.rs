@@ -1,4 +1,4 @@
-//! The stored copies of secondary zones.
+//! Fuzzes the stored files of secondary zones.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Responses of STUN servers.
+//! Fuzzes the responses of STUN servers.
 
 #![no_main]
 

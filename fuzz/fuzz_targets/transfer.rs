@@ -1,4 +1,4 @@
-//! Incoming zone transfers.
+//! Fuzzes incoming zone transfers.
 
 #![no_main]
 

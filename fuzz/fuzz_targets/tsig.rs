@@ -1,4 +1,4 @@
-//! TSIG records of requests and responses.
+//! Fuzzes the TSIG records of requests and responses.
 
 #![no_main]
 

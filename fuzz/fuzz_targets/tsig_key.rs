@@ -1,4 +1,4 @@
-//! Files of TSIG keys.
+//! Fuzzes TSIG key files.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What runs when nobody says what to run.
+//! Tests of the built-in configuration, which applies when there is no Corefile.
 
 use std::process::Command;
 
@@ -14,11 +14,9 @@ use super::fixture::run_to_completion;
 use crate::support::needs;
 use crate::support::needs_root;
 
-/// A server in a network of its own: its admin ports are fixed, and what it
-/// would forward goes nowhere.
+/// A server in its own network namespace, because its admin ports are fixed and forwarded queries
+/// must not leave the machine.
 struct IsolatedServer(TestProcess);
-
-// === impl Alone ===
 
 impl IsolatedServer {
     /// Starts the server without a Corefile.
@@ -39,7 +37,7 @@ impl IsolatedServer {
         run_to_completion(command, "")
     }
 
-    /// Fetches a page: head and body.
+    /// Fetches an HTTP page and returns the headers and body.
     fn fetch(&self, port: u16, page: &str) -> anyhow::Result<String> {
         let script = format!(
             "exec 3<>/dev/tcp/127.0.0.1/{port} && printf 'GET /{page} HTTP/1.0\\r\\n\\r\\n' >&3 && cat <&3"
@@ -49,7 +47,7 @@ impl IsolatedServer {
 
     /// Fails unless a DNS server listens on a port.
     fn ensure_dns(&self, port: &str) -> anyhow::Result<()> {
-        // A query for other names would be forwarded, and wait.
+        // Use the STATUS opcode, because a normal query would be forwarded and time out.
         for transport in ["+notcp", "+tcp"] {
             let options = ["+opcode=status", "+tries=1", "+time=5", transport];
             let command = [&["dig", "@127.0.0.1", "-p", port], &options[..]].concat();

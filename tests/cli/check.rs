@@ -1,4 +1,4 @@
-//! `portolan check`, and the files that we ship.
+//! Tests of `portolan check` and of the configurations that we ship.
 
 use std::fs;
 use std::path::Path;
@@ -137,7 +137,7 @@ fn an_invalid_file_is_rejected_with_all_its_errors() -> anyhow::Result<()> {
         ended.stderr.starts_with("bad:2:2 - Error during parsing: "),
         "{ended:?}"
     );
-    // Without a name it is the file that would be served.
+    // Without an argument, the file that the server would load is checked.
     let ended = run(&["check"], &files)?;
     ended.ensure_code(1)?;
     ensure!(ended.stderr.lines().count() == 2, "{ended:?}");
@@ -256,16 +256,15 @@ ttl = 77
     Ok(())
 }
 
-/// A file of keys that an example names.
+/// The contents of the key files that the examples refer to.
 const KEYS: &str = "key \"xfr\" {\n algorithm hmac-sha256;\n \
                     secret \"6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=\";\n};\n";
 
-/// The root of the repository.
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The examples in a page: their kind, and their text.
+/// Extracts the Corefile and TOML code blocks of a page, each with its language.
 fn examples(page: &str) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     let mut open: Option<(&str, String)> = None;

@@ -1,4 +1,4 @@
-//! `portolan check --json`, as editors read it.
+//! Tests of `portolan check --json`, which editors use.
 
 use anyhow::ensure;
 use serde_json::Value;
@@ -25,7 +25,7 @@ fn each_error_and_warning_has_its_position() -> anyhow::Result<()> {
         json!(["bad", 2, 21, "warning"]),
     ];
     ensure!(positions == expected, "{}", ended.stdout);
-    // People get the same words, behind the place.
+    // The text output has the same messages, after the position.
     let text_run = run(&["check", "bad"], &[("bad", corefile)])?;
     for one in &found {
         let message = one["message"].as_str().unwrap_or_default();
@@ -49,7 +49,7 @@ fn a_valid_file_has_warnings_or_nothing() -> anyhow::Result<()> {
     let expected = json!({"file": "a", "line": 2, "column": 11, "severity": "warning",
         "message": "File does not exist: missing"});
     ensure!(*only == expected, "{only}");
-    // An editor has the text, and perhaps no file.
+    // An editor may have unsaved text rather than a file.
     let input = ".:5399 {\n    whoami\n}\n";
     let ended = run_with_input(&["check", "--json", "-conf", "stdin"], &[], input)?;
     ended.ensure_code(0)?;

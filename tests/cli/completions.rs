@@ -1,4 +1,4 @@
-//! `portolan completions`, in the shells that there are.
+//! Tests of `portolan completions` for the supported shells.
 
 use std::fs;
 use std::process::Command;

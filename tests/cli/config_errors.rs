@@ -1,4 +1,4 @@
-//! Configurations that are refused.
+//! Tests of the errors for invalid configurations.
 
 use std::net::Ipv4Addr;
 use std::net::TcpStream;
@@ -98,7 +98,7 @@ fn nothing_listens_while_one_block_of_two_is_wrong() -> anyhow::Result<()> {
             let connected = TcpStream::connect((Ipv4Addr::LOCALHOST, port));
             ensure!(connected.is_err(), "port {port} is open");
         }
-        // A port that somebody has cannot be bound.
+        // Binding would fail if the server had opened the port.
         UdpSocket::bind((Ipv4Addr::UNSPECIFIED, ports.dns))?;
         probes += 1;
         pause(std::time::Duration::from_millis(1));

@@ -1,4 +1,4 @@
-//! `portolan convert`: a file in its other form.
+//! Tests of `portolan convert`, which translates between Corefile and TOML.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use super::fixture::BINARY;
 use super::fixture::run;
 use super::fixture::run_to_completion;
 
-/// A Corefile with what TOML has no form for.
+/// A Corefile with snippets, imports and comments, which TOML cannot express.
 const COREFILE: &str = "# Mine
 (common) {
     errors
@@ -74,7 +74,7 @@ fn an_invalid_file_is_not_converted() -> anyhow::Result<()> {
     ended.ensure_code(1)?;
     ensure!(ended.stdout.is_empty(), "{ended:?}");
     ensure!(ended.stderr.starts_with("bad:2:2 - "), "{ended:?}");
-    // Without a name it is the configuration that would be served.
+    // Without an argument, the configuration that the server would load is converted.
     let ended = run(&["convert"], &[])?;
     ended.ensure_code(0)?;
     ensure!(ended.stdout.starts_with("[[server]]\n"), "{ended:?}");

@@ -1,4 +1,4 @@
-//! A server with ports of its own, and programs that run to their end.
+//! Fixtures for CLI tests: a server on its own ports, and commands that run to completion.
 
 use std::fs;
 use std::io::Read as _;
@@ -30,47 +30,36 @@ use crate::support::portolan;
 /// The program under test.
 pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_portolan");
 
-/// What a server writes that cannot have its port for queries; admin ports
-/// are waited for, in other words.
+/// The start of the error that a server prints if it cannot bind its DNS port. Admin ports are
+/// retried instead, with a different message.
 const LISTEN_ERROR: &str = "Listen: listen ";
 
-/// Ports of one server, free when they were chosen.
+/// The ports of one test server, which were free when they were chosen.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ServerPorts {
-    /// Of queries.
     pub(crate) dns: u16,
-    /// Of `/health`.
     pub(crate) health: u16,
-    /// Of `/ready`.
     pub(crate) ready: u16,
-    /// Of `/metrics`.
     pub(crate) metrics: u16,
 }
 
-/// A running server.
+/// A running server process under test, with its ports.
 #[derive(Debug)]
 pub(crate) struct ServerFixture {
-    /// Its ports.
     pub(crate) ports: ServerPorts,
-    /// The process.
     pub(crate) process: TestProcess,
 }
 
-/// A program that has run to its end.
+/// The exit code and output of a command that ran to completion.
 #[derive(Debug)]
 pub(crate) struct CommandOutput {
-    /// Exit code; none after a signal.
+    /// The exit code, or `None` if a signal killed the process.
     pub(crate) code: Option<i32>,
-    /// Standard output.
     pub(crate) stdout: String,
-    /// Standard error.
     pub(crate) stderr: String,
 }
 
-// === impl Ports ===
-
 impl ServerPorts {
-    /// Chooses ports.
     pub(crate) fn choose() -> Self {
         Self {
             dns: free_port(),
@@ -80,8 +69,7 @@ impl ServerPorts {
         }
     }
 
-    /// A text with `@dns`, `@health`, `@ready` and `@metrics` replaced by the
-    /// ports.
+    /// Replaces `@dns`, `@health`, `@ready` and `@metrics` in `text` with the port numbers.
     pub(crate) fn fill(self, text: &str) -> String {
         text.replace("@dns", &self.dns.to_string())
             .replace("@health", &self.health.to_string())
@@ -89,17 +77,16 @@ impl ServerPorts {
             .replace("@metrics", &self.metrics.to_string())
     }
 
-    /// Where queries go.
     pub(crate) fn server(self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.dns).into()
     }
 
-    /// Asks over UDP, with the patience of a test that expects an answer.
+    /// Returns a UDP client for the DNS port, with the default timeout.
     pub(crate) fn client(self) -> DnsClient {
         DnsClient::udp(self.server())
     }
 
-    /// The first address of a name; none if it has none.
+    /// Queries a name and returns its first IPv4 address, if any.
     pub(crate) fn address(self, name: &str) -> anyhow::Result<Option<Ipv4Addr>> {
         let response = self.client().query(name, RecordType::A)?;
         Ok(response
@@ -111,13 +98,13 @@ impl ServerPorts {
             }))
     }
 
-    /// Asks for an address and gives the response, if it comes soon.
+    /// Queries the A records of a name. Returns `None` unless a response arrives within 300 ms.
     pub(crate) fn try_query(self, name: &str) -> Option<Message> {
         let client = self.client().timeout(Duration::from_millis(300));
         client.query(name, RecordType::A).ok()
     }
 
-    /// Waits until a name has an address.
+    /// Waits until the first address of a name is `expected`.
     pub(crate) fn await_address(self, name: &str, expected: [u8; 4]) -> anyhow::Result<()> {
         let expected = Some(Ipv4Addr::from(expected));
         wait_for(|| (self.address(name).ok()? == expected).then_some(()))
@@ -125,18 +112,15 @@ impl ServerPorts {
     }
 }
 
-// === impl Site ===
-
 impl ServerFixture {
-    /// Starts a server that logs in text, with a Corefile in which `@dns` and
-    /// the like stand for ports (see [`Ports::fill`]).
+    /// Starts a server that logs in text format. Port placeholders in the Corefile are replaced by
+    /// [`ServerPorts::fill`].
     pub(crate) fn start(corefile: &str) -> anyhow::Result<Self> {
         Self::start_with(corefile, |launch, _| launch.args(["-log-format", "text"]))
     }
 
-    /// Starts a server, with what `prepare` adds, and waits for its banner. A
-    /// port may be taken between being chosen and being opened: then others
-    /// are tried.
+    /// Starts a server customized by `prepare` and waits for its banner. Retries with other ports
+    /// if another process takes the DNS port first.
     pub(crate) fn start_with(
         corefile: &str,
         prepare: impl Fn(ProcessBuilder, ServerPorts) -> ProcessBuilder,
@@ -162,13 +146,13 @@ impl ServerFixture {
         bail!("no port stays free")
     }
 
-    /// The first line that contains `text`.
+    /// Returns the first output line that contains `text`.
     pub(crate) fn line(&self, text: &str) -> Option<String> {
         let mut lines = self.process.lines().into_iter();
         lines.find(|line| line.contains(text))
     }
 
-    /// How many lines contain `text`.
+    /// Counts the output lines that contain `text`.
     pub(crate) fn count(&self, text: &str) -> usize {
         let lines = self.process.lines();
         lines.iter().filter(|line| line.contains(text)).count()
@@ -180,12 +164,12 @@ impl ServerFixture {
             .with_context(|| format!("not {count} lines with {text:?}:\n{}", self.output()))
     }
 
-    /// Everything it wrote.
+    /// Returns all output so far.
     pub(crate) fn output(&self) -> String {
         self.process.lines().join("\n")
     }
 
-    /// Replaces the Corefile by another, at once, and gives its ports to it.
+    /// Atomically replaces the Corefile, filling in this server's ports.
     pub(crate) fn rewrite(&self, corefile: &str) -> anyhow::Result<()> {
         let text = self.ports.fill(corefile);
         let path = self.process.directory().join("Corefile");
@@ -194,24 +178,23 @@ impl ServerFixture {
         fs::rename(draft, path).context("cannot replace the Corefile")
     }
 
-    /// Status and body of `/ready`.
+    /// Fetches the status and body of `/ready`.
     pub(crate) fn ready(&self) -> anyhow::Result<(u16, String)> {
         http::get(self.ports.ready, "/ready")
     }
 
-    /// Status and body of `/health`.
+    /// Fetches the status and body of `/health`.
     pub(crate) fn health(&self) -> anyhow::Result<(u16, String)> {
         http::get(self.ports.health, "/health")
     }
 
-    /// The metrics.
     pub(crate) fn metrics(&self) -> anyhow::Result<String> {
         let (status, body) = http::get(self.ports.metrics, "/metrics")?;
         ensure!(status == 200, "/metrics answers {status}");
         Ok(body)
     }
 
-    /// The sum of the series that begin with `series`; zero if there is none.
+    /// Sums the metric series that start with `series`. Returns zero if there are none.
     pub(crate) fn metric(&self, series: &str) -> anyhow::Result<f64> {
         let mut sum = 0.0;
         for line in self.metrics()?.lines() {
@@ -224,7 +207,7 @@ impl ServerFixture {
         Ok(sum)
     }
 
-    /// Ends it and checks the exit code.
+    /// Stops the server with SIGTERM and checks that it exits with 0.
     pub(crate) fn end(&mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::SIGTERM)?;
         let status = self.process.wait()?;
@@ -233,23 +216,19 @@ impl ServerFixture {
     }
 }
 
-// === impl Ended ===
-
 impl CommandOutput {
-    /// Fails unless the exit code is as expected.
     pub(crate) fn ensure_code(&self, code: i32) -> anyhow::Result<()> {
         ensure!(self.code == Some(code), "not exit code {code}: {self:?}");
         Ok(())
     }
 }
 
-/// Runs the program under test in an empty directory with some files, to its
-/// end.
+/// Runs the binary under test to completion in a temporary directory that contains `files`.
 pub(crate) fn run(arguments: &[&str], files: &[(&str, &str)]) -> anyhow::Result<CommandOutput> {
     run_with_input(arguments, files, "")
 }
 
-/// As [`run`], with a pipe as standard input.
+/// Like [`run`], but pipes `input` to stdin.
 pub(crate) fn run_with_input(
     arguments: &[&str],
     files: &[(&str, &str)],
@@ -264,7 +243,7 @@ pub(crate) fn run_with_input(
     run_to_completion(command, input)
 }
 
-/// Runs a command to its end, without an environment to speak of.
+/// Runs a command to completion, with `input` on stdin and only `PATH` in its environment.
 pub(crate) fn run_to_completion(
     mut command: Command,
     input: &str,
@@ -278,7 +257,7 @@ pub(crate) fn run_to_completion(
         .spawn()
         .context("cannot run a program")?;
     if let Some(mut stdin) = child.stdin.take() {
-        // Whoever does not read its input closes it.
+        // The write fails if the program exits without reading its input.
         drop(stdin.write_all(input.as_bytes()));
     }
     let Some(status) = wait_for(|| child.try_wait().ok().flatten()) else {

@@ -1,4 +1,4 @@
-//! The command line, as CoreDNS has it.
+//! Tests of the command-line flags, which are compatible with CoreDNS.
 
 use std::fs;
 
@@ -152,7 +152,7 @@ fn a_configuration_file_that_is_missing_exits_with_1() -> anyhow::Result<()> {
         ensure!(ended.stderr == expected, "{ended:?}");
         ensure!(ended.stdout.is_empty(), "{ended:?}");
     }
-    // One that is named is never replaced by ./Corefile.
+    // A missing file never falls back to ./Corefile.
     let ended = run(&["-conf", "other"], &[("Corefile", ".:0 {\n whoami\n}\n")])?;
     ended.ensure_code(1)
 }
@@ -190,8 +190,7 @@ fn the_corefile_may_come_from_a_pipe_or_a_socket() -> anyhow::Result<()> {
     let ended = run_with_input(&["-conf", "stdin"], &[], ". {\n whoamii\n}")?;
     ended.ensure_code(1)?;
     ensure!(ended.stderr.starts_with("/dev/stdin:2:2 - "), "{ended:?}");
-    // What an init system hands down may be a socket, which has no path to
-    // be opened by.
+    // An init system may pass a socket as stdin, which cannot be opened by path.
     let ports = ServerPorts::choose();
     let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
     std::io::Write::write_all(&mut &ours, ports.fill(SMALL).as_bytes())?;
@@ -249,7 +248,7 @@ fn the_pid_file_is_written_once_ports_are_open_and_removed_at_the_end() -> anyho
                 .filter(|text| !text.is_empty())
         })
         .context("no pid file")?;
-        // Whoever sees the file may ask.
+        // Once the file exists, the server must answer queries.
         ensure!(
             server.ports.try_query("a.example").is_some(),
             "not listening yet"

@@ -1,4 +1,4 @@
-//! `portolan flush` and `POST /cache/flush`: names are asked about again.
+//! Tests of `portolan flush` and `POST /cache/flush`, which remove cache entries.
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
@@ -12,7 +12,7 @@ use super::fixture::ServerFixture;
 use super::fixture::run;
 use crate::observe::http;
 
-/// A server with a cache, and its upstream.
+/// Starts a forwarding server with this `cache` directive, and its upstream.
 async fn start(cache: &str) -> anyhow::Result<(ServerFixture, FakeUpstream)> {
     let upstream = FakeUpstream::start(|query| match query.qtype {
         Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 1], 600).send(),
@@ -27,7 +27,7 @@ async fn start(cache: &str) -> anyhow::Result<(ServerFixture, FakeUpstream)> {
     Ok((ServerFixture::start(&corefile)?, upstream))
 }
 
-/// Names and types that are asked for.
+/// The names and types that the tests query.
 const QUERIES: [(&str, RecordType); 4] = [
     ("example", RecordType::A),
     ("a.example", RecordType::A),
@@ -35,7 +35,7 @@ const QUERIES: [(&str, RecordType); 4] = [
     ("b.a.example", RecordType::A),
 ];
 
-/// Asks for all and gives those that the upstream was asked for.
+/// Sends all of `QUERIES` and returns those that missed the cache and reached the upstream.
 fn cache_misses(
     server: &ServerFixture,
     upstream: &FakeUpstream,

@@ -1,4 +1,4 @@
-//! `portolan explain`, `records` and `status`: what a running server is asked by people.
+//! Tests of `portolan explain`, `records` and `status`, which inspect a running server.
 
 use std::process::Command;
 
@@ -29,7 +29,7 @@ const COREFILE: &str = "example.org:@dns {
 }
 ";
 
-/// Runs a command that asks a server.
+/// Runs a CLI command against the server at `at`.
 fn run_against(at: &str, arguments: &[&str]) -> anyhow::Result<CommandOutput> {
     let mut command = Command::new(BINARY);
     command.args(arguments).args(["--at", at]);
@@ -133,7 +133,7 @@ fn pools_wan_and_publish_match_the_api() -> anyhow::Result<()> {
         ("wan", "192.0.2.1"),
         ("publish", "www.example.org"),
     ] {
-        // A round may end between the two questions.
+        // The state may change between the two requests, so retry.
         eventually(|| {
             let (_, body) = http::get(server.ports.health, &format!("/api/v1/{command}"))?;
             ensure!(body.contains(expected), "{command}: {body}");
@@ -206,7 +206,7 @@ fn a_server_is_found_without_its_address() -> anyhow::Result<()> {
     let socket = format!("portolan/{}", server.ports.dns);
     let found = run_against(&socket, &["explain", "tv.example.org"])?;
     ensure!(found.code == Some(0), "{found:?}");
-    // Others may run beside it: the configuration says which is meant.
+    // Other servers may be running, and the configuration identifies the right one.
     let mut command = Command::new(BINARY);
     command
         .args(["explain", "tv.example.org", "-conf", "Corefile"])

@@ -1,4 +1,4 @@
-//! What the server prints contains no secret, and no character that a terminal obeys.
+//! Tests that the server's output contains no secrets and no terminal control characters.
 
 use anyhow::ensure;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Ports that cannot be had.
+//! Tests of ports that are in use or privileged.
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -199,7 +199,8 @@ fn a_second_server_on_the_same_port_fails_and_the_first_keeps_serving() -> anyho
     server.ports.await_address("a.example", [192, 0, 2, 1])
 }
 
-/// Runs the program as somebody without the right to a privileged port.
+/// Runs the server through `setpriv` with these arguments, so that it cannot bind a privileged
+/// port.
 fn run_unprivileged(setpriv_arguments: &[&str]) -> anyhow::Result<CommandOutput> {
     let mut command = Command::new("/usr/bin/setpriv");
     command

@@ -1,4 +1,5 @@
-//! Configurations, scripts and dashboards of the first release (commit 4c87155) go on working.
+//! Tests that the configurations, scripts and dashboards of the first release (commit 4c87155)
+//! still work.
 
 use std::ffi::{OsStr, OsString};
 use std::process::Command;
@@ -18,7 +19,7 @@ use crate::observe::reference::documented;
 use crate::publish::fixture::eventually;
 use crate::support::{needs, needs_root};
 
-/// The ports of the configurations.
+/// The ports used by the configurations of the first release.
 const PORTS: ServerPorts = ServerPorts {
     dns: 54,
     health: 8080,
@@ -26,14 +27,14 @@ const PORTS: ServerPorts = ServerPorts {
     metrics: 9153,
 };
 
-/// The fields of a member, with values of their types.
+/// The expected JSON shape of `/members`. Only the field names and value types matter.
 const MEMBER: &str = r#"[{"id":"","name":"","address":"","state":"","epoch":0,"version":0,
     "records":0,"served":true,"complete":true}]"#;
 
-/// The same of `/version`.
+/// The expected JSON shape of `/version`.
 const VERSION: &str = r#"{"version":"","git_commit":"","build_time":""}"#;
 
-/// The same of a flush.
+/// The expected JSON shape of the response to a cache flush.
 const FLUSHED: &str = r#"{"name":"","type":"","below":true,"flushed":0}"#;
 
 #[test]
@@ -65,7 +66,7 @@ fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> an
     if !needs(&["ip"]) || !needs_root() {
         return Ok(());
     }
-    // The network leads nowhere else, and a fake has the address of an upstream.
+    // The network has no route out, and a fake server has the upstream's address.
     let network = NetworkNamespace::new()?;
     network.run(
         &["ip", "-batch", "-"],
@@ -102,7 +103,7 @@ fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> an
     })
 }
 
-/// Starts a cluster of one.
+/// Starts a single-member cluster.
 fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<ServerFixture> {
     let process = ProcessBuilder::new(binary)
         .corefile(include_str!("released/Corefile"))
@@ -126,7 +127,7 @@ fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<Ser
     })
 }
 
-/// Uses each endpoint and each command.
+/// Exercises each endpoint and command as a script would.
 fn use_as_scripts_do(binary: &OsStr, server: &ServerFixture) -> anyhow::Result<()> {
     PORTS.await_address("app.example.org", [192, 0, 2, 10])?;
     PORTS.await_address("example.net", [192, 0, 2, 1])?;
@@ -178,7 +179,7 @@ fn use_as_scripts_do(binary: &OsStr, server: &ServerFixture) -> anyhow::Result<(
     server.await_count("Reloading complete", 1)
 }
 
-/// Fails unless JSON has all fields of a model, with values of the same types.
+/// Fails unless the JSON in `text` has all fields of `model`, with values of the same types.
 fn has_fields(text: &str, model: &str) -> anyhow::Result<()> {
     ensure!(
         is_like(&serde_json::from_str(text)?, &serde_json::from_str(model)?),
@@ -187,7 +188,8 @@ fn has_fields(text: &str, model: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether a value has the type of a model, and so has each part that the model has.
+/// Returns whether `value` has the same JSON type as `model`, recursively for each part of the
+/// model.
 fn is_like(value: &Value, model: &Value) -> bool {
     match model {
         Value::Object(fields) => fields

@@ -1,4 +1,4 @@
-//! Changes of the configuration that take effect.
+//! Tests of successful configuration reloads.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::fixture::ServerFixture;
 use super::fixture::ServerPorts;
 use crate::observe::http;
 
-/// A server that looks at its Corefile every two seconds.
+/// A Corefile that is checked for changes every two seconds.
 const WATCHED: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -33,7 +33,7 @@ const WATCHED: &str = ".:@dns {
 }
 ";
 
-/// A server that reloads when it is told to.
+/// A Corefile that is reloaded only on a signal.
 const PLAIN: &str = ".:@dns {
     bind 127.0.0.1
     prometheus 127.0.0.1:@metrics
@@ -101,20 +101,20 @@ fn ports_and_addresses_can_be_added_and_removed() -> anyhow::Result<()> {
     };
     let text = |ports: ServerPorts, bind: &str| ports.fill(&PLAIN.replace("127.0.0.1\n", bind));
 
-    // A port more.
+    // Add a port.
     let more = added.fill(&PLAIN.replace("    prometheus 127.0.0.1:@metrics\n", ""));
     server.rewrite(&format!("{PLAIN}{more}"))?;
     server.process.signal(Signal::SIGUSR1)?;
     added.await_address("a.example", [192, 0, 2, 1])?;
     server.ports.await_address("a.example", [192, 0, 2, 1])?;
 
-    // The first port goes.
+    // Remove the first port.
     server.rewrite(&added.fill(PLAIN))?;
     server.process.signal(Signal::SIGUSR1)?;
     await_silence(server.ports.server())?;
     added.await_address("a.example", [192, 0, 2, 1])?;
 
-    // To other addresses of the same port: one more, another one, all.
+    // Change the addresses on one port: add one, replace one, then listen on all.
     let second = SocketAddr::from(([127, 0, 0, 2], added.dns));
     server.rewrite(&text(added, "127.0.0.1 127.0.0.2\n"))?;
     server.process.signal(Signal::SIGUSR1)?;
@@ -292,7 +292,7 @@ fn await_answer(server: SocketAddr) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until a server does not answer any more.
+/// Waits until a server stops answering over UDP and accepting over TCP.
 fn await_silence(server: SocketAddr) -> anyhow::Result<()> {
     let client = DnsClient::udp(server).timeout(Duration::from_millis(300));
     wait_for(|| client.query("a.example", RecordType::A).err())

@@ -1,4 +1,4 @@
-//! Reloads of a configuration that has every directive.
+//! Tests of reloading a configuration that uses every directive.
 
 use std::process::Command;
 use std::time::Duration;
@@ -19,14 +19,12 @@ use super::fixture::ServerFixture;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::support::needs;
 
-/// How often the configuration is read again.
 const RELOAD_COUNT: usize = 100;
 
-/// What the zone file has.
 const ZONE: &str = "@ 60 IN SOA ns hostmaster 1 3600 600 86400 60\n@ 60 IN NS ns\n\
                     ns 60 IN A 192.0.2.2\nwww 60 IN A 192.0.2.3\n";
 
-/// A directive with what it needs, and with what the names of the test need.
+/// Returns a stanza for the directive `name` with the arguments that this test needs.
 fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles) -> String {
     let block = |lines: &str| format!("{name} {{\n{lines}\n}}");
     match name {
@@ -43,7 +41,7 @@ fn stanza_for(name: &str, upstream: &str, key: &DnssecKeyFiles) -> String {
         "health" => "health 127.0.0.1:@health".to_owned(),
         "hosts" => block("192.0.2.1 hosts.example\nfallthrough"),
         "k8s_gateway" => "k8s_gateway cluster.example {\nkubeconfig kubeconfig\n}".to_owned(),
-        // A line for each query is more than the test can read.
+        // Logging every query would produce too much output for the test.
         "log" => block("class error"),
         "pool" => "pool pool.example {\ntarget 192.0.2.6\n}".to_owned(),
         "wan-address" => block("interface lo"),

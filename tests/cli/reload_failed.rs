@@ -1,4 +1,4 @@
-//! Changes of the configuration that cannot take effect.
+//! Tests of configuration reloads that fail.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -15,7 +15,7 @@ use portolan_testkit::process::wait_for;
 
 use super::fixture::ServerFixture;
 
-/// A server that looks at its Corefile every two seconds.
+/// A Corefile that is checked for changes every two seconds.
 const WATCHED: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -48,12 +48,12 @@ fn a_broken_file_is_logged_and_counted_once_and_changes_nothing() -> anyhow::Res
         server.metrics()?
     );
 
-    // Another mistake is another failure.
+    // A different error counts as a new failure.
     server.rewrite(&WATCHED.replace("reload 2s", "reload 1s"))?;
     server.await_count("reload failed", 2)?;
     ensure_as_before(&server)?;
 
-    // The old text again is nothing to load.
+    // Restoring the running configuration causes no reload.
     server.rewrite(WATCHED)?;
     pause(Duration::from_millis(2500));
     ensure!(
@@ -88,7 +88,7 @@ fn a_failure_after_a_signal_is_not_logged_again_by_the_timer() -> anyhow::Result
         let counted = server.metric("coredns_reload_failed_total")?;
         ensure!(counted == count, "{counted}:\n{}", server.output());
     }
-    // Who asks again is told again.
+    // Another signal logs the failure again.
     server.process.signal(Signal::SIGHUP)?;
     server.await_count("SIGHUP: the old configuration stays", 3)?;
     ensure_as_before(&server)
@@ -144,7 +144,7 @@ fn a_failure_to_open_a_port_or_file_leaves_the_old_configuration_running() -> an
             "{free} is open"
         );
     }
-    // What was opened on the way is closed again.
+    // The failed reloads must have closed what they opened.
     drop(other);
     server.rewrite(&broken[0])?;
     server.process.signal(Signal::SIGUSR1)?;
@@ -152,7 +152,7 @@ fn a_failure_to_open_a_port_or_file_leaves_the_old_configuration_running() -> an
     ensure_as_before(&server)
 }
 
-/// Fails unless the server does what it did at first.
+/// Fails unless the server still serves its initial configuration.
 fn ensure_as_before(server: &ServerFixture) -> anyhow::Result<()> {
     let address = server.ports.address("a.example")?;
     ensure!(address == Some([192, 0, 2, 1].into()), "{address:?}");

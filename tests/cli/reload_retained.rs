@@ -1,4 +1,4 @@
-//! What a reload keeps: sources that did not change, and the cache.
+//! Tests of the state that survives a reload: unchanged sources and the cache.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ async fn containers_are_kept_without_querying_docker_again() -> anyhow::Result<(
     };
     ensure!(subscriptions() == 1, "{:?}", docker.requests());
 
-    // Another directive changes, then nothing at all.
+    // First an unrelated directive changes, then nothing does.
     server.rewrite(&corefile.replace("bind", "log\n    bind"))?;
     for number in 1..=3 {
         server.process.signal(Signal::SIGHUP)?;
@@ -59,7 +59,8 @@ async fn containers_are_kept_without_querying_docker_again() -> anyhow::Result<(
     pause(Duration::from_millis(200));
     ensure!(subscriptions() == 1, "{:?}", docker.requests());
 
-    // One that is about the source starts another; no answer is lost meanwhile.
+    // A change to the source's settings starts a new source, without losing answers in the
+    // meantime.
     docker.control().delay_lists(Duration::from_millis(500));
     server.rewrite(&corefile.replace("192.0.2.5", "192.0.2.6"))?;
     server.process.signal(Signal::SIGHUP)?;
@@ -91,7 +92,7 @@ fn hosts_files_are_kept() -> anyhow::Result<()> {
             .file("names", "192.0.2.1 a.example\n")
     })?;
     server.ports.await_address("a.example", [192, 0, 2, 1])?;
-    // Read once and never again: what is kept is what was read.
+    // With `reload 0` the file is read only once, so the names can only come from retained state.
     std::fs::remove_file(server.process.directory().join("names"))?;
     server.rewrite(&corefile.replace("bind", "log\n    bind"))?;
     server.process.signal(Signal::SIGHUP)?;
@@ -128,7 +129,7 @@ fn files_of_traefik_are_kept() -> anyhow::Result<()> {
     let reloads = server.metric("coredns_traefik_externals_reloads_total")?;
     ensure!(reloads == 1.0, "{reloads}");
 
-    // Another address is another source, and the one before is withdrawn.
+    // A different address creates a new source, and the old one is withdrawn.
     server.rewrite(&corefile.replace("192.0.2.5", "192.0.2.6"))?;
     server.process.signal(Signal::SIGHUP)?;
     server.await_count("Reloading complete", 2)?;
@@ -166,7 +167,7 @@ async fn a_cache_is_kept_unless_what_it_depends_on_changed() -> anyhow::Result<(
     );
     let hits = server.metric("coredns_cache_hits_total")?;
     ensure!(hits == 1.0, "{hits}");
-    // Idle sockets of the configuration before do not pile up.
+    // A changed cache setting discards the cache.
     server.rewrite(&corefile.replace("cache 30", "cache 20"))?;
     server.process.signal(Signal::SIGHUP)?;
     server.await_count("Reloading complete", 2)?;
@@ -259,8 +260,8 @@ async fn reloads_leave_no_sockets_threads_or_series_behind() -> anyhow::Result<(
         Ok(std::fs::read_dir(format!("/proc/{}/{what}", server.process.pid()))?.count())
     };
     let series = || anyhow::Ok(server.metrics()?.lines().count());
-    // By the second reload both ports were served; what is first counted later
-    // may still add a few series.
+    // Take the baseline after the second reload, when both ports have been used. Counters that
+    // first change later may still add a few series.
     let mut first = None;
     for number in 1..=16 {
         let other = ServerPorts {

@@ -1,4 +1,5 @@
-//! A large block starts and reloads. Quadratic work would exceed the time that a start is given.
+//! Tests that a large server block starts and reloads. Quadratic work would exceed the startup
+//! timeout.
 
 use portolan_testkit::process::Signal;
 

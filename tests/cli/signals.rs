@@ -1,4 +1,4 @@
-//! Signals, and how the server ends.
+//! Tests of signal handling and shutdown.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -26,7 +26,7 @@ use super::fixture::ServerFixture;
 use super::fixture::ensure_rcode;
 use crate::support::portolan;
 
-/// A server with everything that ends, and a lame-duck time.
+/// A Corefile with all admin endpoints and a `LAMEDUCK` placeholder for the lame-duck time.
 const WITH_LAMEDUCK: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health {
@@ -236,7 +236,7 @@ async fn timing_a_blocked_reload_does_not_delay_shutdown() -> anyhow::Result<()>
     server.process.signal(Signal::SIGUSR1)?;
     wait_for(|| (!docker.requests().is_empty()).then_some(())).context("Docker is not asked")?;
     pause(Duration::from_millis(100));
-    // What was served goes on meanwhile.
+    // The old configuration keeps serving in the meantime.
     server.ports.await_address("a.example", [192, 0, 2, 1])?;
     ensure!(
         server.line("Reloading complete").is_none(),
@@ -258,7 +258,7 @@ async fn timing_a_blocked_reload_does_not_delay_shutdown() -> anyhow::Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn timing_a_blocked_start_can_be_interrupted() -> anyhow::Result<()> {
-    // The upstream's name is asked of a server that never answers.
+    // The upstream's host name is resolved through a server that never answers.
     let resolver = FakeUpstream::black_hole().await?;
     for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT] {
         let before = resolver.count();

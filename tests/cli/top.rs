@@ -1,4 +1,4 @@
-//! `portolan upstreams`, and `portolan top` in a terminal.
+//! Tests of `portolan upstreams`, and of `portolan top` in a terminal.
 
 use std::process::Command;
 
@@ -15,7 +15,7 @@ use super::fixture::run_to_completion;
 use crate::observe::http;
 use crate::support::needs;
 
-/// A server with a name of its own, and an upstream that nobody is.
+/// A Corefile with one local name and an upstream on a closed port.
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -27,14 +27,14 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// Starts it.
+/// Starts the server and returns it with the address of its dead upstream.
 fn start() -> anyhow::Result<(ServerFixture, String)> {
     let dead_upstream = free_port().to_string();
     let server = ServerFixture::start(&COREFILE.replace("@nobody", &dead_upstream))?;
     Ok((server, format!("127.0.0.1:{dead_upstream}")))
 }
 
-/// Runs a command that asks the server.
+/// Runs a CLI command against the server.
 fn run_against(server: &ServerFixture, arguments: &[&str]) -> anyhow::Result<CommandOutput> {
     let mut command = Command::new(BINARY);
     let at = format!("127.0.0.1:{}", server.ports.health);
@@ -60,7 +60,7 @@ fn an_upstream_that_is_down_is_in_the_list_and_in_the_exit_code() -> anyhow::Res
     });
     let down = down.context("it is never down")?;
     let (_, body) = http::get(server.ports.health, "/api/v1/upstreams")?;
-    // What is counted goes on.
+    // The counters keep changing, so compare only the text before them.
     let stable = |text: &str| text.split("\"queries\"").next().map(str::to_owned);
     ensure!(stable(&down.stdout) == stable(&body), "{down:?}\n{body}");
     ensure!(down.stdout.contains(r#""state":"down""#), "{down:?}");
@@ -98,7 +98,7 @@ fn top_shows_the_server_until_q_is_pressed() -> anyhow::Result<()> {
         for text in [" names  Portolan ", "ROUND-TRIP", &dead_upstream, "added"] {
             ensure!(screen.contains(text), "{text}: {screen}");
         }
-        // It follows what happens, and what clients ask for since it does.
+        // The display updates live, and lists the names queried since `top` started.
         for _ in 0..3 {
             server
                 .ports

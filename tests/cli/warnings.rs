@@ -34,7 +34,7 @@ view = { name = "a", expr = "client_ip() != 'localhost'" }
 forward = [{ from = ".", to = "127.0.0.1:@health" }]
 "#;
 
-/// A warning: the end of its file's name, its line, and a part of its message.
+/// An expected warning: the end of its file name, its line, and a fragment of its message.
 type ExpectedWarning = (&'static str, u64, &'static str);
 
 #[test]
@@ -82,7 +82,7 @@ fn ensure_logged_at_start_and_reload(
     await_logged(server, expected, 2)
 }
 
-/// Waits until each warning has been logged `count` times, each time with its place.
+/// Waits until each warning has been logged `count` times, each time with its position.
 fn await_logged(
     server: &ServerFixture,
     expected: &[ExpectedWarning],
@@ -102,7 +102,7 @@ fn await_logged(
     Ok(())
 }
 
-/// Checks that `check` and `check --json` give the same places for all warnings, and that the
+/// Checks that `check` and `check --json` report the same positions for all warnings, and that the
 /// expected warnings are among them.
 fn ensure_checked(
     server: &ServerFixture,

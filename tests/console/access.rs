@@ -1,4 +1,4 @@
-//! Who may read: the directive `console`.
+//! Tests of access control with the `console` directive.
 
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use crate::cli::fixture::run_to_completion;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
 
-/// A server with a name, and with `console` as the test has it.
+/// A Corefile with one name and a placeholder for the test's `console` directive.
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -22,7 +22,6 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// A token.
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 /// Starts a server with a `console`.
@@ -31,7 +30,7 @@ fn start(console: &str) -> anyhow::Result<ServerFixture> {
     ServerFixture::start_with(&corefile, |launch, _| launch.file("token", TOKEN))
 }
 
-/// The status of a path for a client that calls the server `host`.
+/// Returns the HTTP status for `path` when requested with this `HostShell` header.
 fn status(port: u16, host: &str, path: &str, fields: &[&str]) -> anyhow::Result<u16> {
     Ok(http::request_with_host(port, host, "GET", path, fields)?.status)
 }
@@ -53,7 +52,7 @@ fn only_the_host_names_of_the_server_are_accepted() -> anyhow::Result<()> {
             let found = status(port, host, path, &[])?;
             ensure!(found == expected, "{host} {path}: {found}");
         }
-        // Probes come by any name.
+        // Health checks accept any host name.
         ensure!(status(port, host, "/health", &[])? == 200, "{host}");
     }
     let refused = http::request_with_host(port, "evil.example", "GET", "/", &[])?;
@@ -109,7 +108,7 @@ fn a_reload_can_move_or_disable_the_console() -> anyhow::Result<()> {
         "{}",
         server.output()
     );
-    // The commands have a socket of their own.
+    // The CLI commands use their own socket and keep working.
     let mut command = Command::new(BINARY);
     command.args(["status", "--at", &format!("portolan/{}", server.ports.dns)]);
     let ended = run_to_completion(command, "")?;

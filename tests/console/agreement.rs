@@ -1,4 +1,4 @@
-//! Explanations beside what clients really get.
+//! Tests that explanations agree with the responses that clients receive.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -30,7 +30,7 @@ const LINES: &str = "acl example.com {
         allow_from 127.0.0.1/32 127.0.0.3/32
     }";
 
-/// What names begin with.
+/// The leading labels of the generated query names.
 const NAME_PREFIXES: [&str; 12] = [
     "nas.",
     "both.",
@@ -46,7 +46,7 @@ const NAME_PREFIXES: [&str; 12] = [
     "",
 ];
 
-/// What they end with.
+/// The zones of the generated query names.
 const ZONES: [&str; 4] = ["example.org.", "example.net.", "example.com.", "invalid."];
 
 #[test]
@@ -74,7 +74,7 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::
             draw(&mut rng_state, &ZONES),
         ]
         .concat();
-        // Some names are asked once only. Not all: each new question costs a request.
+        // Make some names unique, but not all, because each new query costs an API request.
         if round % 32 == 0 {
             name = format!("n{round}.{name}");
         }
@@ -108,7 +108,7 @@ fn an_explanation_agrees_with_the_answer_to_each_of_10_000_queries() -> anyhow::
     Ok(())
 }
 
-/// One of some words, by a linear congruential generator with Knuth's numbers.
+/// Picks a random word, using a linear congruential generator with Knuth's constants.
 fn draw(rng_state: &mut u64, words: &[&'static str]) -> &'static str {
     *rng_state = rng_state
         .wrapping_mul(6_364_136_223_846_793_005)

@@ -1,4 +1,4 @@
-//! The pages in a browser: Chromium, driven by `browser.py`.
+//! Drives Chromium through `browser.py` for tests of the console pages.
 
 use std::io::BufRead as _;
 use std::io::BufReader;
@@ -16,24 +16,21 @@ use tempfile::TempDir;
 use crate::support::needs;
 use crate::support::skip;
 
-/// A browser that looks at something.
+/// A running `browser.py` script that controls Chromium and reports its results as JSON lines.
 pub(super) struct BrowserSession {
-    /// The program that drives it.
     child: Child,
-    /// What it says.
+    /// The script's standard output.
     stdout: BufReader<ChildStdout>,
-    /// Its profile.
+    /// The temporary home directory for the browser profile.
     _home: TempDir,
 }
 
-// === impl Browser ===
-
 impl BrowserSession {
-    /// Starts one with the arguments of `browser.py`; nothing where there is none, which is
-    /// said.
+    /// Runs `browser.py` with these arguments. Returns `None` and marks the test as skipped if
+    /// Chromium or Playwright is missing.
     pub(super) fn start(arguments: &[&str]) -> anyhow::Result<Option<Self>> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        // `scripts/setup test` puts them there.
+        // `scripts/setup test` installs the Python modules there.
         let modules = root.join("target/python");
         if !needs(&["chromium", "python3"]) {
             return Ok(None);
@@ -60,21 +57,21 @@ impl BrowserSession {
         }))
     }
 
-    /// What it says next.
+    /// Reads the script's next line of JSON.
     pub(super) fn next_message(&mut self) -> anyhow::Result<Value> {
         let mut line = String::new();
         self.stdout.read_line(&mut line)?;
         serde_json::from_str(&line).with_context(|| format!("it says {line:?}"))
     }
 
-    /// What it says in the end.
+    /// Reads the script's last message and waits for it to exit.
     pub(super) fn finish(mut self) -> anyhow::Result<Value> {
         let result = self.next_message()?;
         self.end()?;
         Ok(result)
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits for the script to exit successfully.
     pub(super) fn end(mut self) -> anyhow::Result<()> {
         let status = self.child.wait()?;
         ensure!(status.success(), "{status}");
@@ -84,7 +81,7 @@ impl BrowserSession {
 
 impl Drop for BrowserSession {
     fn drop(&mut self) {
-        // It has ended already, unless the test has failed.
+        // The script has already exited unless the test failed.
         drop(self.child.kill());
         drop(self.child.wait());
     }

@@ -1,5 +1,5 @@
-//! Causes that take a fake engine, a cluster or a network of their own. The others are in
-//! `observe::explain` and `docker::explain`.
+//! Tests of the `explain` causes that need a fake engine, a cluster or a separate network. The
+//! others are in `observe::explain` and `docker::explain`.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -18,7 +18,6 @@ use crate::observe::explain::await_explanation;
 use crate::support::needs;
 use crate::support::needs_root;
 
-/// The question of these tests.
 const APP_QUERY: &str = "name=app.example.org";
 
 #[test]
@@ -95,7 +94,7 @@ fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() ->
         "app.example.org is 192.0.2.10 and 192.0.2.11. The answer comes from container web on \
          this host and container app on attic.",
     )?;
-    // It says no good-bye, so it takes some probes to notice.
+    // The member is killed without leaving, so detection takes several probes.
     drop(attic);
     let is_gone = || (api_get(&server, "status").ok()?["names"] == 1).then_some(());
     (0..6)
@@ -118,7 +117,7 @@ fn a_host_without_an_address_is_explained() -> anyhow::Result<()> {
     }
     let engine = EngineFixture::start()?;
     engine.run("web", "app.example.org");
-    // Who has the name in a label that is not read is not to blame.
+    // A container that has the name in an unrelated label must not be blamed.
     let bystander = FakeContainer::new(&EngineFixture::id("a"), "note", "app.example.org");
     engine.0.control().run(bystander);
     let network = NetworkNamespace::new()?;
@@ -256,7 +255,7 @@ fn a_zone_file_with_a_forgotten_dot_gets_hints() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts a server with nothing but these properties of `docker-cluster`.
+/// Starts a server whose only source is a `docker-cluster` with these properties.
 fn start(engine: &EngineFixture, properties: &str) -> anyhow::Result<ServerFixture> {
     let socket = engine.0.property();
     ServerFixture::start(&format!(

@@ -1,4 +1,4 @@
-//! The server in a container, as people run it there.
+//! Tests of the server running in a Docker container.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::docker::joyride::COREFILE_CLUSTER;
 use crate::observe::http;
 use crate::support::needs_docker;
 
-/// A Corefile without `health`, at a port that everybody may have.
+/// A Corefile without `health`, on an unprivileged port.
 const PLAIN: &str = ".:5354 {
     hosts {
         192.0.2.1 nas.example.org
@@ -22,18 +22,18 @@ const PLAIN: &str = ".:5354 {
 }
 ";
 
-/// A container of the program under test; it is removed in the end, and its image with it.
+/// A Docker container that runs the binary under test. The container and its image are removed on
+/// drop.
 struct ServerContainer {
-    /// Its name, and that of its image.
+    /// The name of both the container and its image.
     name: String,
-    /// Its Corefile.
+    /// The directory that holds the Corefile.
     _directory: TempDir,
 }
 
-// === impl Container ===
-
 impl ServerContainer {
-    /// Starts one with nothing but the program, what that is linked to, and a Corefile.
+    /// Builds an image with only the binary and its shared libraries, and runs it with this
+    /// Corefile.
     fn start(name: &str, corefile: &str, options: &[&str]) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let root = directory.path().join("root");
@@ -98,7 +98,7 @@ impl Drop for ServerContainer {
     }
 }
 
-/// Runs the command line of Docker.
+/// Runs the Docker CLI and returns its stdout.
 fn docker(arguments: &[&str]) -> anyhow::Result<String> {
     let output = Command::new("docker").args(arguments).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -106,7 +106,6 @@ fn docker(arguments: &[&str]) -> anyhow::Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// A path as text.
 fn text(path: &Path) -> anyhow::Result<&str> {
     path.to_str().context("a path that is text")
 }

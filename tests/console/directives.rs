@@ -1,4 +1,4 @@
-//! Explanations where directives change the question, or choose among containers.
+//! Tests of explanations for directives that rewrite queries or filter containers.
 
 use anyhow::ensure;
 

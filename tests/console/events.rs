@@ -1,4 +1,4 @@
-//! Events of the API.
+//! Tests of the API's server-sent event stream.
 
 use std::fs;
 use std::io::BufRead as _;
@@ -26,19 +26,17 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// How many clients may listen.
+/// The maximum number of concurrent event streams.
 const MAX_STREAMS: usize = 16;
 
-/// A client that listens.
+/// A client of the API's server-sent event stream.
 struct EventStreamClient(BufReader<TcpStream>);
 
-/// An event: its kind, its id, what it tells.
+/// A server-sent event: its type, ID and data.
 type SseEvent = (String, Option<u64>, Value);
 
-// === impl Listener ===
-
 impl EventStreamClient {
-    /// Begins to listen; the error is the status of a refusal.
+    /// Opens the event stream. The inner error is the HTTP status of a refusal.
     fn start(port: u16, query: &str, fields: &str) -> anyhow::Result<Result<Self, u16>> {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_read_timeout(Some(TEST_TIMEOUT))?;
@@ -57,14 +55,14 @@ impl EventStreamClient {
         })
     }
 
-    /// The next line; none at the end.
+    /// Reads the next line, or returns `None` at the end of the stream.
     fn line(&mut self) -> anyhow::Result<Option<String>> {
         let mut line = String::new();
         let length = self.0.read_line(&mut line)?;
         Ok((length > 0).then(|| line.trim_end().to_owned()))
     }
 
-    /// The next event; none at the end.
+    /// Reads the next event, or returns `None` at the end of the stream.
     fn next(&mut self) -> anyhow::Result<Option<SseEvent>> {
         let (mut kind, mut id) = (String::new(), None);
         while let Some(line) = self.line()? {
@@ -72,7 +70,7 @@ impl EventStreamClient {
                 Some(("event", value)) => value.clone_into(&mut kind),
                 Some(("id", value)) => id = Some(value.parse()?),
                 Some(("data", value)) => return Ok(Some((kind, id, serde_json::from_str(value)?))),
-                // The sizes of chunks.
+                // Skip chunk size lines.
                 _ => {}
             }
         }
@@ -87,7 +85,7 @@ fn start() -> anyhow::Result<ServerFixture> {
     })
 }
 
-/// Puts another file of names in place, at once.
+/// Atomically replaces the hosts file.
 fn write(server: &ServerFixture, names: &str) -> anyhow::Result<()> {
     let directory = server.process.directory();
     fs::write(directory.join("draft"), names)?;
@@ -148,7 +146,7 @@ fn timing_many_event_streams_do_not_delay_other_requests() -> anyhow::Result<()>
         );
     }
     ensure!(EventStreamClient::start(port, "", "")?.err() == Some(503));
-    // Others that only hold connections do not push them out.
+    // Idle connections do not evict the streams.
     let idle: Vec<_> = (0..100)
         .map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)))
         .collect();
@@ -166,7 +164,7 @@ fn timing_many_event_streams_do_not_delay_other_requests() -> anyhow::Result<()>
             ensure!(kind == "status", "{kind}");
         }
     }
-    // One that leaves makes room.
+    // Closing a stream frees its slot.
     drop(listeners.pop());
     let found =
         portolan_testkit::process::wait_for(|| EventStreamClient::start(port, "", "").ok()?.ok());

@@ -1,4 +1,4 @@
-//! Explanations where more than names decides, and of engines that take their time.
+//! Tests of explanations for directives other than name sources, and for slow Docker Engines.
 
 use std::process::Command;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::check;
 use crate::observe::http;
 
-/// Server blocks with a directive each that has a say in answers.
+/// Server blocks that each have one directive that affects responses.
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -160,11 +160,11 @@ fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
     };
     let (taken, _) = explain("c7")?;
     ensure!(taken < time_limit(Duration::from_millis(200)), "{taken:?}");
-    // The last list is good for two seconds.
+    // The last container list is cached for two seconds.
     portolan_testkit::process::pause(Duration::from_millis(2_100));
     engine.hang();
     let (taken, body) = explain("nobody")?;
-    // Of that a second is to wait for the engine.
+    // One second of this is the timeout for the engine.
     let limit = Duration::from_secs(1) + time_limit(Duration::from_millis(100));
     ensure!(taken < limit, "{taken:?}");
     ensure!(body.contains("Docker has not answered in time"), "{body}");

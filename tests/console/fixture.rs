@@ -1,4 +1,4 @@
-//! A server at home, in the states that it may be in.
+//! Fixtures for console tests: a typical home server in various healthy and unhealthy states.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -15,41 +15,38 @@ use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
 
-/// An engine in the background.
+/// A fake Docker Engine with helpers for starting containers and servers in console tests.
 pub(crate) struct EngineFixture(pub(crate) FakeEngine);
 
-/// A server, and what it knows names from.
+/// A server for console tests, together with its Docker Engine, upstreams and optional cluster
+/// peer.
 pub(super) struct ConsoleFixture {
-    /// The state that it is in, in a word.
+    /// A short name for the scenario.
     pub(super) state: &'static str,
-    /// The server.
     pub(super) server: ServerFixture,
-    /// Its engine.
     pub(super) engine: EngineFixture,
-    /// The server of another host, for as long as it runs.
+    /// The cluster peer and its engine, while it is running.
     other: Option<(ServerFixture, EngineFixture)>,
-    /// Its upstreams.
     _upstreams: Vec<ScriptedUpstream>,
 }
 
-/// What there is in a house.
+/// The description of the scenario that a `ConsoleFixture` sets up.
 #[derive(Clone, Copy, Debug, Default)]
 struct ConsoleScenario {
-    /// The state.
+    /// A short name for the scenario.
     state: &'static str,
-    /// Whether there are containers and files.
+    /// Whether to create containers and a hosts file.
     has_names: bool,
-    /// Names of further containers.
+    /// The number of additional names, in containers of 100 each.
     more: usize,
-    /// Whether the server is a member of a cluster.
+    /// Whether clustering is enabled.
     is_member: bool,
-    /// Whether another host is.
+    /// Whether to start a second cluster member.
     has_other: bool,
-    /// Whether there are upstreams, and they answer.
+    /// Whether the upstreams answer, or `None` for no upstreams.
     answers: Option<bool>,
 }
 
-/// Its Corefile.
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -69,31 +66,27 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// Names of its hosts file.
 const HOSTS: &str = "192.168.1.1 router.example.org
 192.168.1.5 printer.example.org
 ";
 
-/// Containers, each with its only name.
+/// The names of the containers, which are also the first labels of their DNS names.
 const CONTAINERS: [&str; 5] = ["immich", "grafana", "paperless", "jellyfin", "home"];
 
-/// How long a state may take to come: that a member is away is known last.
+/// The time allowed for reaching a state. Detecting an unreachable member takes the longest.
 const STATE_TIMEOUT: Duration = Duration::from_secs(40);
 
-// === impl Engine ===
-
 impl EngineFixture {
-    /// Starts one.
     pub(crate) fn start() -> anyhow::Result<Self> {
         FakeEngine::in_temp_dir().map(Self)
     }
 
-    /// Its address, as in `DOCKER_HOST`.
+    /// Returns the engine's address in the format of `DOCKER_HOST`.
     pub(crate) fn host(&self) -> String {
         self.0.host()
     }
 
-    /// Starts a container with a name for the server.
+    /// Starts a container with a `joyride.host.name` label.
     pub(crate) fn run(&self, container: &str, name: &str) {
         self.run_with(container, &[("joyride.host.name", name)]);
     }
@@ -108,13 +101,13 @@ impl EngineFixture {
         self.0.control().run(fake);
     }
 
-    /// The id of a container.
+    /// Returns the ID that the container with this name gets.
     pub(crate) fn id(container: &str) -> String {
         format!("{container:f<64}")
     }
 
-    /// Starts a server for its containers, with `lines` from line 10 of the Corefile on, and
-    /// with files.
+    /// Starts a server for this engine's containers. `lines` start at line 10 of the Corefile, and
+    /// `files` are created in its directory.
     pub(crate) fn serve(
         &self,
         lines: &str,
@@ -123,7 +116,7 @@ impl EngineFixture {
         self.serve_with("fallthrough", lines, files)
     }
 
-    /// The same with other properties of `docker-cluster` than `fallthrough`.
+    /// Like `serve`, but with `properties` in place of `fallthrough` in `docker-cluster`.
     pub(crate) fn serve_with(
         &self,
         properties: &str,
@@ -152,16 +145,14 @@ impl EngineFixture {
         })
     }
 
-    /// Has it answer lists of containers late.
+    /// Delays the engine's container lists by five seconds.
     pub(crate) fn hang(&self) {
         self.0.control().delay_lists(Duration::from_secs(5));
     }
 }
 
-// === impl House ===
-
 impl ConsoleFixture {
-    /// A house where all is well.
+    /// Starts a healthy server with names and upstreams.
     pub(super) fn healthy() -> anyhow::Result<Self> {
         let fixture = Self::start(ConsoleScenario {
             state: "well",
@@ -172,7 +163,7 @@ impl ConsoleFixture {
         fixture.await_title("All is well.")
     }
 
-    /// Houses where nothing is wrong: as usual, without any names, with very many.
+    /// Starts the healthy scenarios: typical, without names, and with very many names.
     pub(super) fn healthy_scenarios() -> anyhow::Result<Vec<Self>> {
         let empty = Self::start(ConsoleScenario {
             state: "empty",
@@ -192,7 +183,8 @@ impl ConsoleFixture {
         ])
     }
 
-    /// A house for each thing that may be wrong with all of a part.
+    /// Starts the unhealthy scenarios: an unreachable member, no Docker, no upstream, and a cluster
+    /// without peers.
     pub(super) fn unhealthy_scenarios() -> anyhow::Result<Vec<Self>> {
         let plan = ConsoleScenario {
             has_names: true,
@@ -222,7 +214,7 @@ impl ConsoleFixture {
         undocked = undocked.await_title("All is well.")?;
         undocked.engine.0.end();
         away = away.await_title("All is well.")?;
-        // It says no good-bye.
+        // Kill the peer without a graceful leave.
         away.other = None;
         Ok(vec![
             away.await_title("The cluster member attic is unreachable.")?,
@@ -232,12 +224,11 @@ impl ConsoleFixture {
         ])
     }
 
-    /// Where its pages are.
+    /// Returns the URL of the console.
     pub(super) fn url(&self) -> String {
         format!("http://127.0.0.1:{}/", self.server.ports.health)
     }
 
-    /// Starts what is planned.
     fn start(plan: ConsoleScenario) -> anyhow::Result<Self> {
         let engine = EngineFixture::start()?;
         if plan.has_names {
@@ -320,7 +311,7 @@ impl ConsoleFixture {
         Ok(fixture)
     }
 
-    /// Asks a few questions, so that there are figures.
+    /// Sends some queries, so that the console has statistics to show.
     fn send_queries(&self) {
         let client = self
             .server
@@ -333,12 +324,12 @@ impl ConsoleFixture {
                 1 => "www.example.net".to_owned(),
                 _ => format!("n{number}.example.net"),
             };
-            // Where no upstream answers, nobody waits for one.
+            // Ignore timeouts, which occur if no upstream answers.
             drop(client.query(&name, hickory_proto::rr::RecordType::A));
         }
     }
 
-    /// Waits until the headline begins with this text.
+    /// Waits until the status title starts with `expected`.
     fn await_title(self, expected: &str) -> anyhow::Result<Self> {
         let begin = clock();
         let mut last = Value::Null;

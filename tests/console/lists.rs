@@ -1,4 +1,4 @@
-//! The lists of the API, and its description.
+//! Tests of the API's list endpoints and its OpenAPI description.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ use crate::cli::fixture::ServerFixture;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
 
-/// A server that knows names and forwards the others to two upstreams.
+/// A Corefile with local names that forwards other queries to two upstreams.
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -34,13 +34,11 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// Its file.
 const HOSTS: &str = "192.0.2.1 first.example.org
 192.0.2.2 second.example.org
 192.0.2 bad.example.org
 ";
 
-/// Starts it.
 fn start(upstreams: &[ScriptedUpstream; 2]) -> anyhow::Result<ServerFixture> {
     let [first, second] = upstreams.each_ref().map(|it| it.addr().to_string());
     let corefile = COREFILE
@@ -49,7 +47,7 @@ fn start(upstreams: &[ScriptedUpstream; 2]) -> anyhow::Result<ServerFixture> {
     ServerFixture::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))
 }
 
-/// What the API says at a path.
+/// Fetches a path below `/api/v1/` and returns its JSON. Fails unless the status is 200.
 pub(crate) fn api_get(server: &ServerFixture, path: &str) -> anyhow::Result<Value> {
     let (status, body) = http::get(server.ports.health, &format!("/api/v1/{path}"))?;
     ensure!(status == 200, "{path}: {status} {body}");
@@ -74,9 +72,9 @@ fn responses_match_the_openapi_description() -> anyhow::Result<()> {
         let query = match path.as_str() {
             "/explain" => "?name=first.example.org",
             "/flush" => "?name=www.example.net",
-            // It takes a publisher: see `publish::explain`.
+            // These need a publisher; see `publish::explain`.
             "/publish/confirm" | "/publish/take-over" => continue,
-            // A stream has no end.
+            // The event stream never ends.
             "/events" => continue,
             _ => "",
         };

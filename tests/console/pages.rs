@@ -1,4 +1,4 @@
-//! The pages as people have them: in a browser.
+//! Tests of the console pages in a real browser.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -20,7 +20,8 @@ use super::fixture::ConsoleFixture;
 use super::time_limit;
 use crate::support::needs;
 
-/// A proxy that has the pages below `/a/b/`, and a page with a frame of them.
+/// An haproxy configuration that serves the console under `/a/b/`, and a page that embeds it in a
+/// frame.
 const PROXY: &str = "\
 defaults
     mode http
@@ -36,7 +37,7 @@ backend pages
     server pages 127.0.0.1:PAGES
 ";
 
-/// A program that ends with the test.
+/// An haproxy process that is killed when dropped.
 struct HaproxyProcess(Child);
 
 impl Drop for HaproxyProcess {
@@ -56,7 +57,7 @@ fn every_page_is_accessible_when_the_server_is_unhealthy() -> anyhow::Result<()>
     check_pages(ConsoleFixture::unhealthy_scenarios)
 }
 
-/// Has the browser look at the pages of some houses, and fails if it finds a fault.
+/// Checks the pages of each fixture in the browser, and fails if it finds a problem.
 fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow::Result<()> {
     if !needs(&["chromium"]) {
         return Ok(());
@@ -79,7 +80,7 @@ fn check_pages(fixtures: fn() -> anyhow::Result<Vec<ConsoleFixture>>) -> anyhow:
 #[test]
 fn without_scripts_all_names_are_read_and_explained() -> anyhow::Result<()> {
     let fixture = ConsoleFixture::healthy()?;
-    // More than one page.
+    // Create enough names to need more than one page.
     let names: Vec<String> = (0..150).map(|n| format!("n{n}.example.org")).collect();
     for (number, names) in names.chunks(75).enumerate() {
         fixture

@@ -1,4 +1,4 @@
-//! The list of records: searches, owners and counts.
+//! Tests of the API's record list: search, owners and counts.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -34,7 +34,7 @@ fn records_are_found_by_name_value_owner_type_and_host() -> anyhow::Result<()> {
         await_rows(&server, query, "/name", expected)?;
     }
     await_rows(&server, "q=nas&type=PTR", "/value", &["nas.home.arpa."; 2])?;
-    // Names below home.arpa count, reverse names do not.
+    // Names below home.arpa are counted, but reverse names are not.
     ensure!(api_get(&server, "status")?["names"] == 3);
     let explained = api_get(&server, "explain?name=app.example.org")?;
     ensure!(
@@ -181,7 +181,7 @@ lab.example.org:@dns {
     Ok(())
 }
 
-/// Waits until the rows that a query finds have these values in a field.
+/// Waits until the rows that match `query` have these values at the JSON pointer `field`.
 pub(super) fn await_rows(
     server: &ServerFixture,
     query: &str,

@@ -1,4 +1,4 @@
-//! Holds `records`, `check` and `explain` to the answers that clients get, for random
+//! Checks `records`, `check` and `explain` against the answers that clients get, for random
 //! configurations.
 //!
 //! `ROUTING_CASES` sets the number of configurations, and `ROUTING_SEED` the seed of the first.
@@ -24,7 +24,8 @@ use crate::dns::upstream::ScriptedUpstream;
 
 const DEFAULT_CASES: u64 = 40;
 
-/// How often each verdict was seen. A generator that never produces one would test nothing.
+/// The number of times each verdict was seen. A generator that never produces one would test
+/// nothing.
 #[derive(Debug, Default)]
 struct VerdictCoverage {
     served: usize,
@@ -175,7 +176,7 @@ fn compare_records(
             ensure!(is_answered, "no client gets {row}");
             coverage.served += 1;
         } else {
-            // A wildcard that lost its place in a zone may still match a name that falls through.
+            // A wildcard that is hidden by a zone may still match a name that falls through.
             let is_wildcard = row["name"].as_str().is_some_and(|it| it.starts_with('*'));
             ensure!(
                 !is_answered || is_wildcard && case.has_zone_fallthrough,

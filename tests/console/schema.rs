@@ -1,18 +1,16 @@
-//! Answers beside what `openapi.json` says of them.
+//! Validates API responses against the schemas in `openapi.json`.
 
 use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
 use serde_json::Value;
 
-/// A description of an API, as `openapi.json` is one.
+/// An OpenAPI document, with a minimal validator for responses.
 #[derive(Debug)]
 pub(crate) struct OpenApiDocument(pub(crate) Value);
 
-// === impl Api ===
-
 impl OpenApiDocument {
-    /// The paths, each with its method.
+    /// Returns every operation as a method and a path.
     pub(super) fn paths(&self) -> anyhow::Result<Vec<(String, String)>> {
         let mut found = Vec::new();
         for (path, methods) in self.0["paths"].as_object().context("no paths")? {
@@ -22,7 +20,7 @@ impl OpenApiDocument {
         Ok(found)
     }
 
-    /// Checks an answer of a path.
+    /// Validates the successful response of an operation.
     pub(crate) fn check(&self, method: &str, path: &str, answer: &Value) -> anyhow::Result<()> {
         let content = &self.0["paths"][path][method]["responses"]["200"]["content"];
         let schema = &content["application/json"]["schema"];
@@ -30,13 +28,13 @@ impl OpenApiDocument {
             .with_context(|| format!("{method} {path}"))
     }
 
-    /// Checks a fault.
+    /// Validates an error response.
     pub(super) fn check_error(&self, answer: &Value) -> anyhow::Result<()> {
         self.validate(&self.0["components"]["schemas"]["Fault"], answer)
     }
 
-    /// Checks a value. A field that the schema does not have is a fault as well: nobody would
-    /// know of it.
+    /// Validates a value against a schema. Fields that the schema does not list are errors too,
+    /// because they would be undocumented.
     fn validate(&self, schema: &Value, value: &Value) -> anyhow::Result<()> {
         if let Some(reference) = schema["$ref"].as_str() {
             let pointer = reference.trim_start_matches('#');

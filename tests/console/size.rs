@@ -1,4 +1,4 @@
-//! Pages of servers that know many names.
+//! Tests of page size and latency on servers with many names.
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -20,7 +20,7 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// Starts a server with so many names.
+/// Starts a server with `names` names in a hosts file.
 fn start(names: u32) -> anyhow::Result<ServerFixture> {
     let mut hosts = String::new();
     for number in 0..names {
@@ -34,7 +34,7 @@ fn start(names: u32) -> anyhow::Result<ServerFixture> {
     Ok(server)
 }
 
-/// How large a page is, and how soon it comes at best.
+/// Fetches a page ten times and returns its size and the fastest response time.
 #[expect(clippy::print_stderr, reason = "figures are for people")]
 fn measure(server: &ServerFixture, path: &str) -> anyhow::Result<(usize, Duration)> {
     let (mut size, mut best) = (0, Duration::MAX);

@@ -1,4 +1,4 @@
-//! Names that exist both locally and in public DNS, and what `explain` says about them.
+//! Tests of names that exist both locally and in public DNS, and of how `explain` reports them.
 
 use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
@@ -27,7 +27,7 @@ fn a_deeper_name_leaves_no_gap_in_a_wildcard() -> anyhow::Result<()> {
         "www.shop.example.org",
         "shop.example.net",
     ] {
-        // UDP takes the fast path, and TCP the general one.
+        // UDP takes the fast path, and TCP the general path.
         server.ports.await_address(name, LOCAL)?;
         let response = DnsClient::tcp(server.ports.server()).query(name, RecordType::A)?;
         ensure!(response.answers.len() == 1, "{response:?}");

@@ -1,4 +1,4 @@
-//! A server without names says how to get some.
+//! Tests that a server without names explains how to add some.
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::wait_for;

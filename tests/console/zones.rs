@@ -1,4 +1,4 @@
-//! Names within zones: who says so, and which labels a zone hides.
+//! Tests of names within zones: their sources, and the labels that a zone hides.
 
 use std::fs;
 
@@ -145,7 +145,7 @@ fn the_records_of_a_zone_are_listed_beside_those_of_other_sources() -> anyhow::R
     ] {
         await_rows(&server, query, field, expected)?;
     }
-    // A name is on one page with the records of all its owners.
+    // All records of a name are on the same page, whatever their owners.
     let apex = api_get(&server, "records?limit=1&after=org")?;
     let rows = apex["items"].as_array().into_iter().flatten();
     let types: Vec<_> = rows.map(|row| &row["type"]).collect();

@@ -1,4 +1,4 @@
-//! Compose files, as docker-compose reads them.
+//! Tests of the Compose files with docker-compose.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use super::files::succeed;
 use super::files::with_extension;
 use crate::support::needs;
 
-/// What people set, one for all files.
+/// The variables that users must set, for all Compose files together.
 const VARIABLES: [(&str, &str); 5] = [
     ("HOSTIP", "192.0.2.10"),
     ("DOCKER_GID", "999"),
@@ -17,7 +17,7 @@ const VARIABLES: [(&str, &str); 5] = [
     ("CLUSTER_SECRET", "0123456789abcdef"),
 ];
 
-/// A docker-compose with nothing in its environment but the variables.
+/// Builds a `docker-compose config` command whose environment contains only `PATH` and `variables`.
 fn compose(file: &str, variables: &[(&str, &str)]) -> Command {
     let mut command = Command::new("docker-compose");
     command

@@ -1,4 +1,4 @@
-//! Corefiles: each is valid, and names nothing that cannot be reached.
+//! Tests that each shipped Corefile is valid and has no unreachable directive.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,7 +10,7 @@ use super::files::files_below;
 use crate::cli::fixture::BINARY;
 use crate::cli::fixture::run_to_completion;
 
-/// What the deployments give their servers.
+/// The environment variables that the deployments set for their servers.
 const ENVIRONMENT: [&str; 5] = [
     "CF_API_TOKEN=example",
     "GANDI_PAT=example",
@@ -38,7 +38,7 @@ fn every_corefile_is_valid_and_all_of_it_is_reached() -> anyhow::Result<()> {
         let ended = run_to_completion(command, "")?;
         ended.ensure_code(0)?;
         let warnings = ended.stderr.lines().filter(|line| {
-            // Directories of a host or a pod that this is not.
+            // These directories exist only on the target host or pod.
             line.contains("Warning: ")
                 && !line.contains("File does not exist: /etc/hosts.d")
                 && !line.contains("/var/run/secrets/kubernetes.io/")

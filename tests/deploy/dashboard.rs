@@ -1,4 +1,4 @@
-//! The dashboard for Grafana: JSON, and about families that there are.
+//! Tests that the Grafana dashboard is valid JSON and queries only existing metrics.
 
 use std::fs;
 
@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::files::deploy;
 use crate::observe::reference;
 
-/// Fails unless every family in a text is in docs/reference/metrics.md: how many names
-/// there were.
+/// Fails unless every metric family in `text` is listed in docs/reference/metrics.md. Returns the
+/// number of metric names found.
 pub(super) fn ensure_documented(text: &str) -> anyhow::Result<usize> {
     let documented = reference::documented()?;
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -51,7 +51,7 @@ fn panels_query_only_documented_metrics() -> anyhow::Result<()> {
             let expression = target["expr"].as_str().context("no expression")?;
             ensure!(expression.contains("job=\"$job\""), "{expression}");
             let names = ensure_documented(expression)?;
-            // Prometheus itself says which targets are up.
+            // `up` is a metric of Prometheus itself.
             let is_up = expression.starts_with("sum(up{");
             ensure!(names > 0 || is_up, "about nothing: {expression}");
             count += names;

@@ -1,6 +1,6 @@
-//! Crates hold to deny.toml: their licences, their sources, one version of
-//! each, and which of ours may know which. cargo-deny reads the same file for
-//! what needs the network: `just advisories`.
+//! Checks the dependencies against deny.toml: licences, sources, duplicate versions, and which
+//! crates may depend on which. cargo-deny reads the same file for the checks that need the network:
+//! `just advisories`.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -11,53 +11,47 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
-/// What deny.toml says.
+/// The contents of deny.toml.
 #[derive(Debug, Deserialize)]
 struct DenyConfig {
-    /// What there is to look at.
     graph: GraphSection,
-    /// Which licences are fine.
     licenses: LicensesSection,
-    /// Which versions there may be, and who may use whom.
     bans: BansSection,
 }
 
-/// What there is to look at.
+/// The `[graph]` section of deny.toml.
 #[derive(Debug, Deserialize)]
 struct GraphSection {
-    /// What the program is built for.
     targets: Vec<String>,
 }
 
-/// Which licences are fine.
+/// The `[licenses]` section of deny.toml.
 #[derive(Debug, Deserialize)]
 struct LicensesSection {
-    /// For every crate.
+    /// The licences that any crate may use.
     allow: Vec<String>,
-    /// For one crate.
+    /// Additional licences for individual crates.
     exceptions: Vec<LicenseException>,
 }
 
-/// Licences that one crate may have.
+/// Additional licences that one crate is allowed to use.
 #[derive(Debug, Deserialize)]
 struct LicenseException {
-    /// The crate.
     #[serde(rename = "crate")]
     name: String,
-    /// The licences.
     allow: Vec<String>,
 }
 
-/// Which versions there may be, and who may use whom.
+/// The `[bans]` section of deny.toml.
 #[derive(Debug, Deserialize)]
 struct BansSection {
-    /// Versions that may stand beside another one of the same crate.
+    /// The versions that may coexist with another version of the same crate.
     skip: Vec<AllowedDuplicate>,
-    /// Crates that only some may use.
+    /// The crates that only certain other crates may depend on.
     deny: Vec<RestrictedCrate>,
 }
 
-/// A version that may stand beside another one.
+/// A crate version that may coexist with another version.
 #[derive(Debug, Deserialize)]
 struct AllowedDuplicate {
     /// Name and version, as `syn@1`.
@@ -65,56 +59,48 @@ struct AllowedDuplicate {
     spec: String,
 }
 
-/// A crate that only some may use.
+/// A crate that only certain other crates may depend on.
 #[derive(Debug, Deserialize)]
 struct RestrictedCrate {
-    /// The crate.
     #[serde(rename = "crate")]
     name: String,
-    /// Who may use it.
+    /// The crates that may depend on the restricted one.
     wrappers: BTreeSet<String>,
 }
 
-/// Cargo.lock.
+/// The contents of Cargo.lock.
 #[derive(Debug, Deserialize)]
 struct CargoLock {
-    /// Its crates.
     package: Vec<LockedPackage>,
 }
 
-/// A crate of Cargo.lock.
+/// A package entry in Cargo.lock.
 #[derive(Debug, Deserialize)]
 struct LockedPackage {
-    /// The crate.
     name: String,
-    /// Where it is from; nothing for one of ours.
+    /// The package's registry, or `None` for a workspace crate.
     source: Option<String>,
 }
 
 /// A crate that is built for one of the targets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct BuiltCrate {
-    /// Its name.
     name: String,
-    /// Its version.
     version: String,
-    /// The expression of its licences.
+    /// The SPDX licence expression.
     license: String,
 }
 
-/// The crates that the program, its tests and its benchmarks are built from.
+/// The dependency graph of the program, its tests and its benchmarks.
 #[derive(Debug, Default)]
 struct DependencyTree {
-    /// Each of them, once.
     built: BTreeSet<BuiltCrate>,
-    /// Who uses whom, by name.
+    /// The dependency edges, as pairs of dependent and dependency names.
     uses: BTreeSet<(String, String)>,
 }
 
-/// What deny.toml says.
 static RULES: LazyLock<DenyConfig> = LazyLock::new(|| read("deny.toml"));
 
-/// What is built.
 static TREE: LazyLock<DependencyTree> = LazyLock::new(|| {
     let targets = RULES.graph.targets.iter();
     let output = Command::new(env!("CARGO"))
@@ -130,11 +116,9 @@ static TREE: LazyLock<DependencyTree> = LazyLock::new(|| {
     DependencyTree::read(&String::from_utf8_lossy(&output.stdout))
 });
 
-// === impl Tree ===
-
 impl DependencyTree {
-    /// Reads what `cargo tree` prints: a line has its depth, the crate and its
-    /// licences; what it uses follows, one deeper.
+    /// Parses the output of `cargo tree`. Each line has a depth, a crate and its licences, and is
+    /// followed by its dependencies at the next depth.
     fn read(text: &str) -> Self {
         let mut tree = Self::default();
         let mut above: Vec<String> = Vec::new();
@@ -161,7 +145,7 @@ impl DependencyTree {
     }
 }
 
-/// A TOML file at the root of the sources.
+/// Parses a TOML file in the repository root.
 fn read<T: serde::de::DeserializeOwned>(name: &str) -> T {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
     let text = fs::read_to_string(path).expect("the file can be read");
@@ -219,7 +203,7 @@ fn restricted_crates_are_used_only_by_their_listed_dependents() {
     for RestrictedCrate { name, wrappers } in &RULES.bans.deny {
         let users = TREE.uses.iter().filter(|(_, used)| used == name);
         let users: BTreeSet<&String> = users.map(|(user, _)| user).collect();
-        // A rule about a crate that nobody uses would hold nothing.
+        // A rule about an unused crate would check nothing.
         assert!(!users.is_empty(), "nobody uses {name}");
         let unlisted: Vec<_> = users
             .iter()

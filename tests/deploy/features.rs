@@ -1,4 +1,5 @@
-//! A dependency is compiled once for all tests: crates/features has its features.
+//! Checks that each dependency is compiled only once for all tests, because crates/features enables
+//! all its features.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -6,7 +7,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The features of each dependency that the tests of some crates are built with.
+/// Returns the feature sets with which each dependency is built for the tests of the selected
+/// packages.
 fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
@@ -20,7 +22,7 @@ fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
     let mut features: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     let printed = String::from_utf8_lossy(&output.stdout);
     for line in printed.lines().filter(|line| !line.is_empty()) {
-        // A crate that was printed before has a mark in place of its dependencies.
+        // cargo marks a repeated crate with `(*)` instead of listing its dependencies again.
         let line = line.trim_end_matches(" (*)");
         let (name, enabled) = line.split_once('|').expect("a crate and its features");
         if !name.starts_with("portolan") {

@@ -1,4 +1,4 @@
-//! The files of deploy/, and programs that read them.
+//! Helpers for finding the files in deploy/ and running programs on them.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -9,14 +9,14 @@ use std::process::Command;
 use anyhow::Context as _;
 use anyhow::ensure;
 
-/// A path in deploy/.
+/// Returns the absolute path of a file in deploy/.
 pub(super) fn deploy(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("deploy")
         .join(path)
 }
 
-/// All files in a directory, and below it, in order.
+/// Lists all files under a directory, recursively and sorted.
 pub(crate) fn files_below(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     let mut directories = vec![directory.to_owned()];
@@ -34,7 +34,7 @@ pub(crate) fn files_below(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// The files of a directory with this extension; at least one.
+/// Lists the files with this extension in a directory of deploy/. Fails if there are none.
 pub(super) fn with_extension(directory: &str, extension: &str) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = files_below(&deploy(directory))?;
     files.retain(|path| path.extension() == Some(OsStr::new(extension)));
@@ -42,7 +42,7 @@ pub(super) fn with_extension(directory: &str, extension: &str) -> anyhow::Result
     Ok(files)
 }
 
-/// Runs a command, which has to succeed: its output.
+/// Runs a command and returns its stdout. Fails unless it exits successfully.
 pub(super) fn succeed(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output().context("cannot run a program")?;
     ensure!(

@@ -1,30 +1,27 @@
-//! No file of a crate needs another one that needs it: each can be read after those that
-//! it is built on.
+//! Checks that the modules of each crate have no import cycles, so that each file can be read after
+//! those it depends on.
 //!
-//! A file needs what it names by `crate::` and `super::`, and the children that it names. A
-//! module and its own children are one whole and no circle with each other: what a child takes
-//! from the modules above it does not count.
+//! A file depends on the modules that it names through `crate::` and `super::`, and on the children
+//! that it names. A module and its children are treated as a unit: a child's imports from its
+//! ancestors are ignored.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// What the files of a crate import from each other, by module.
+/// The modules that each module of a crate imports from.
 type ImportGraph = BTreeMap<String, BTreeSet<String>>;
 
-/// A crate as text.
+/// The source text of a crate's modules.
 struct CrateSources {
-    /// The text of each module, without comments and tests. The root is empty.
+    /// The text of each module, without comments and tests. The crate root has the empty name.
     modules: BTreeMap<String, String>,
-    /// Where each item is that the root hands on.
+    /// The defining module of each item that the crate root re-exports.
     exports: BTreeMap<String, String>,
 }
 
-// === impl Sources ===
-
 impl CrateSources {
-    /// Reads a crate.
     fn read(root: &Path) -> Self {
         let mut modules = BTreeMap::new();
         read_modules(root, "", &mut modules);
@@ -41,7 +38,7 @@ impl CrateSources {
         sources
     }
 
-    /// The module that a path within the crate leads to.
+    /// Returns the module that defines the item at a crate-relative path.
     fn module_of(&self, path: &str) -> Option<&str> {
         let mut longest = path;
         loop {
@@ -58,7 +55,7 @@ impl CrateSources {
         }
     }
 
-    /// What each module imports.
+    /// Builds the import graph of the crate.
     fn imports(&self) -> ImportGraph {
         let modules = self.modules.iter().filter(|(module, _)| !module.is_empty());
         let imported = modules.map(|(module, text)| {
@@ -73,7 +70,7 @@ impl CrateSources {
         imported.collect()
     }
 
-    /// The children of a module that its text takes something from.
+    /// Returns the child modules that a module's text refers to.
     fn children_named_by(&self, module: &str, text: &str) -> impl Iterator<Item = &String> {
         let text = text.replace("self::", "");
         self.modules.keys().filter(move |other| {
@@ -84,7 +81,7 @@ impl CrateSources {
     }
 }
 
-/// Adds the modules of a directory.
+/// Adds the modules in a directory to `modules`, recursively.
 fn read_modules(directory: &Path, parent: &str, modules: &mut BTreeMap<String, String>) {
     let entries = fs::read_dir(directory).expect("the sources can be read");
     for entry in entries {
@@ -113,12 +110,12 @@ fn read_modules(directory: &Path, parent: &str, modules: &mut BTreeMap<String, S
     }
 }
 
-/// The paths that stand behind a word, each item of a list by itself.
+/// Returns the paths that follow each occurrence of `word`, expanding `{…}` lists.
 fn imports(text: &str, word: &str) -> Vec<String> {
     let is_path = |c: char| c.is_alphanumeric() || matches!(c, '_' | ':');
     let mut paths = Vec::new();
     for (at, _) in text.match_indices(word) {
-        // It is the end of a longer word, or the middle of a path.
+        // Skip a match at the end of a longer word or in the middle of a path.
         if text
             .get(..at)
             .is_some_and(|before| before.ends_with(is_path))
@@ -148,7 +145,7 @@ fn imports(text: &str, word: &str) -> Vec<String> {
     paths
 }
 
-/// The path within the crate that `super::` and `path` stand for in a module.
+/// Resolves `super::PATH` in `module` to a crate-relative path.
 fn from_root(module: &str, path: &str) -> String {
     let parent = module.rsplit_once("::").map_or("", |(parent, _)| parent);
     match path.strip_prefix("super::") {
@@ -158,14 +155,14 @@ fn from_root(module: &str, path: &str) -> String {
     }
 }
 
-/// Whether a module is another one, or below it.
+/// Returns whether `module` is `other` or one of its descendants.
 fn is_within(module: &str, other: &str) -> bool {
     let rest = module.strip_prefix(other);
     other.is_empty() || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
-/// Modules that need each other, if there are any: what is left when those that need
-/// nothing, and those that nobody needs, are taken away again and again.
+/// Returns the modules that are part of a cycle, by repeatedly removing those without imports or
+/// without importers.
 fn find_cycles(mut imports: ImportGraph) -> ImportGraph {
     loop {
         let left: BTreeSet<String> = imports.keys().cloned().collect();
@@ -234,7 +231,7 @@ fn a_module_and_its_children_are_not_a_cycle() {
     assert!(found.is_empty(), "{found:?}");
 }
 
-/// Those of some modules, each with its text, that need each other.
+/// Returns the modules that form a cycle, given the name and text of each.
 fn modules_in_cycle(modules: &[(&str, &str)]) -> Vec<String> {
     let owned = |&(name, text): &(&str, &str)| (name.to_owned(), text.to_owned());
     let sources = CrateSources {

@@ -1,4 +1,4 @@
-//! The manifests for Kubernetes, as kustomize puts them together.
+//! Tests of the Kubernetes manifests as built by kustomize.
 
 use std::fs;
 use std::path::Path;
@@ -33,7 +33,7 @@ fn kustomize_builds_the_expected_objects() -> anyhow::Result<()> {
         let found = text.lines().filter(|found| *found == line).count();
         ensure!(found == count, "{found} of {kind}:\n{text}");
     }
-    // Names are not hashed: the server follows its files.
+    // ConfigMap names have no hash suffix, because the server watches its files.
     for line in [
         "name: portolan-corefile",
         "name: portolan-hosts",
@@ -95,7 +95,7 @@ fn cache_gateway_and_publisher_run_beside_each_other() -> anyhow::Result<()> {
         return Ok(());
     }
     let objects = build(&["", "overlays/ha", "overlays/wan"])?;
-    // Each selector finds the pods that are named like its object, and no others.
+    // Each selector must match only the pods that have its object's name.
     for object in items(&objects) {
         let pointers = [
             "/spec/selector/matchLabels",
@@ -180,22 +180,22 @@ fn the_values_for_the_chart_give_a_restricted_pod_of_our_image() -> anyhow::Resu
     ensure_restricted(&read(&[pod.to_string()])?[0]["spec"])
 }
 
-/// Whether kubectl and the schemas are there; says so if not.
+/// Returns whether kubectl and the schemas are installed, and marks the test as skipped if not.
 fn has_tools() -> bool {
     needs(&["kubectl"]) && python::needs_modules()
 }
 
-/// What kustomize makes of a directory.
+/// Returns the output of `kubectl kustomize` for a directory.
 fn kustomize(directory: &Path) -> anyhow::Result<String> {
     succeed(Command::new("kubectl").arg("kustomize").arg(directory))
 }
 
-/// The documents of YAML texts as one list, checked by the strict schema.
+/// Parses YAML texts into one list of documents, validated against the strict schema.
 fn read(texts: &[String]) -> anyhow::Result<Value> {
     python::run(&["manifests.py"], &texts.join("---\n"))
 }
 
-/// The objects of directories below deploy/kubernetes.
+/// Builds and validates the objects of these directories under deploy/kubernetes.
 fn build(directories: &[&str]) -> anyhow::Result<Value> {
     let texts = directories
         .iter()
@@ -203,19 +203,17 @@ fn build(directories: &[&str]) -> anyhow::Result<Value> {
     read(&texts.collect::<anyhow::Result<Vec<_>>>()?)
 }
 
-/// The objects of one kind.
 fn of_kind<'a>(objects: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a Value> {
     items(objects).filter(move |object| object["kind"] == kind)
 }
 
-/// The object of this kind and name.
 fn named<'a>(objects: &'a Value, kind: &'a str, name: &str) -> anyhow::Result<&'a Value> {
     of_kind(objects, kind)
         .find(|object| object["metadata"]["name"] == name)
         .with_context(|| format!("no {kind} {name}"))
 }
 
-/// The names of the workloads whose pods a selector finds.
+/// Returns the names of the workloads whose pods a selector matches.
 fn selected<'a>(objects: &'a Value, selector: &Value) -> Vec<&'a Value> {
     items(objects)
         .filter(|object| selects(selector, &object["spec"]["template"]["metadata"]["labels"]))
@@ -223,7 +221,7 @@ fn selected<'a>(objects: &'a Value, selector: &Value) -> Vec<&'a Value> {
         .collect()
 }
 
-/// Whether labels have all pairs of a selector.
+/// Returns whether `labels` contain all pairs of `selector`.
 fn selects(selector: &Value, labels: &Value) -> bool {
     selector
         .as_object()

@@ -1,4 +1,4 @@
-//! What has to be said of the crates that we ship and that are not ours.
+//! Tests of the NOTICE file, which lists the third-party crates that we ship.
 
 use std::fs;
 use std::path::Path;
@@ -11,13 +11,12 @@ use super::files::deploy;
 use super::files::succeed;
 use crate::support::needs;
 
-/// A file of the source.
 fn read(path: &str) -> anyhow::Result<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     fs::read_to_string(&path).with_context(|| path.display().to_string())
 }
 
-/// The crates that deny.toml lets have a licence that others may not have.
+/// Returns the crates for which deny.toml makes an exception for MPL-2.0.
 fn excepted(deny: &str) -> Vec<&str> {
     deny.lines()
         .filter(|line| line.contains("\"MPL-2.0\""))
@@ -25,7 +24,7 @@ fn excepted(deny: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The version of a crate in Cargo.lock.
+/// Returns the version of a crate in Cargo.lock.
 fn version<'a>(lock: &'a str, name: &str) -> anyhow::Result<&'a str> {
     let entry = format!("name = \"{name}\"\nversion = \"");
     let (_, rest) = lock

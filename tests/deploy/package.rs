@@ -1,5 +1,5 @@
-//! The Debian package, on a Debian with systemd and little else, in a container. No route
-//! leads out of it.
+//! Tests the Debian package in a container with a minimal Debian and systemd. The container has no
+//! route out.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -21,40 +21,38 @@ use crate::support::needs_docker;
 use crate::support::needs_root;
 use crate::support::skip;
 
-/// Name of the image, which stays for the next time.
+/// The name of the image, which is kept for later runs.
 const IMAGE: &str = "portolan-test-debian:1";
 
-/// Docker's socket.
 const SOCKET: &str = "/var/run/docker.sock";
 
-/// Where names point.
+/// The address that the names resolve to.
 const HOST_IP: &str = "192.0.2.10";
 
-/// Where the machine's own packages come from, the first that is there.
+/// The candidates for this machine's APT sources. The first that exists is used.
 const SOURCES: [&str; 3] = [
     "/etc/apt/sources.list.d/debian.sources",
     "/etc/apt/sources.list.d/ubuntu.sources",
     "/etc/apt/sources.list",
 ];
 
-/// Starts systemd where the engine has the older cgroups as well.
+/// The container's init script, which mounts cgroup v2 if the engine uses v1 and then starts
+/// systemd.
 const INIT: &str = "if ! [ -e /sys/fs/cgroup/cgroup.procs ]; then
     umount -R /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup
 fi
 exec /lib/systemd/systemd";
 
-/// A Debian of its own.
+/// A Debian container with systemd on its own internal network. Both are removed on drop.
 struct DebianContainer {
-    /// Name of its container and of its network.
+    /// The name of both the container and its network.
     name: String,
-    /// Its address.
+    /// The container's IP address.
     address: String,
 }
 
-// === impl Debian ===
-
 impl DebianContainer {
-    /// Starts one, with packages at /packages.
+    /// Starts the container with `packages` mounted at /packages.
     fn start(packages: &Path) -> anyhow::Result<Self> {
         let name = format!("portolan-test-debian-{}", std::process::id());
         docker(&["network", "create", "--internal", &name])?;
@@ -75,7 +73,7 @@ impl DebianContainer {
             "nas",
             "--network",
             name,
-            // What a machine may do but for its limits, which it may not have itself.
+            // Grant all capabilities except `SYS_RESOURCE`, which the host itself may lack.
             "--cap-add",
             "ALL",
             "--cap-drop",
@@ -110,19 +108,19 @@ impl DebianContainer {
         Ok(debian)
     }
 
-    /// Runs a line of shell in it: its output.
+    /// Runs a shell command in the container and returns its stdout.
     fn run(&self, line: &str) -> anyhow::Result<String> {
         docker(&["exec", &self.name, "sh", "-c", line])
     }
 
-    /// What the service has logged.
+    /// Returns the journal of the portolan service.
     fn log(&self) -> String {
         let log = self.run("journalctl --unit portolan --no-pager --output cat");
         log.unwrap_or_else(|error| error.to_string())
     }
 
-    /// Waits until a name points to this host. The server is asked where it runs, at an address
-    /// of its own.
+    /// Waits until `name` resolves to `HOST_IP`. The query is sent from the container's network
+    /// namespace to `server`.
     fn await_name(&self, server: &str, port: &str, name: &str) -> anyhow::Result<()> {
         let process = docker(&["inspect", "--format", "{{.State.Pid}}", &self.name])?;
         let network = format!("--net=/proc/{}/ns/net", process.trim());
@@ -175,7 +173,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
         ensure!(output.contains(expected), "{line}: {output}");
     }
 
-    // The group is there. On a host with Docker it is that of the socket.
+    // The package creates the group. On a host with Docker, it would be the socket's group.
     let group = fs::metadata(SOCKET)?.gid();
     debian.run(&format!(
         "groupmod --non-unique --gid {group} docker; echo HOSTIP={HOST_IP} >/etc/portolan/env; \
@@ -200,7 +198,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     docker(&["rm", "--force", app.trim()])?;
     found?;
 
-    // systemd-resolved has port 53.
+    // systemd-resolved occupies port 53.
     let corefile = "/etc/portolan/Corefile";
     debian.run(&format!(
         "echo '{HOST_IP} mine.example.org' >>/etc/hosts.d/hosts; sed -i s/^.:54/.:53/ {corefile}; \
@@ -233,7 +231,8 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
     Ok(())
 }
 
-/// Fails unless systemd-resolved gets a name over TLS, by the file that is shipped for it.
+/// Fails unless systemd-resolved resolves a name over TLS, using the configuration that we ship for
+/// it.
 fn resolves_over_tls(debian: &DebianContainer) -> anyhow::Result<()> {
     let authority = TestAuthority::new()?;
     let PemIdentity { certificate, key } =
@@ -261,8 +260,8 @@ fn resolves_over_tls(debian: &DebianContainer) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The package and the next one, in a directory; nothing where something is missing, which is
-/// said.
+/// Builds the package and a second revision of it in a temporary directory. Returns `None` and
+/// marks the test as skipped if a prerequisite is missing.
 fn packages() -> anyhow::Result<Option<TempDir>> {
     if !needs_root() || !needs(&["mmdebstrap", "dig", "nsenter"]) || !needs_docker() {
         return Ok(None);
@@ -292,7 +291,8 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
     let directory = TempDir::new()?;
     let target = format!("{}-unknown-linux-musl", std::env::consts::ARCH);
     let mut package = Command::new(source.join("scripts/package"));
-    // The build script of `ring` looks at what cargo tells a test, and all would be compiled again.
+    // The build script of `ring` depends on variables that cargo sets for tests, which would cause
+    // a full rebuild.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
@@ -327,7 +327,7 @@ fn packages() -> anyhow::Result<Option<TempDir>> {
     Ok(Some(directory))
 }
 
-/// Asks the engine: its output.
+/// Runs the Docker CLI and returns its stdout.
 fn docker(arguments: &[&str]) -> anyhow::Result<String> {
     succeed(Command::new("docker").args(arguments))
 }

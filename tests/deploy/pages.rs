@@ -1,4 +1,4 @@
-//! The pages beside one another and beside the sources.
+//! Checks that the documentation pages are consistent with each other and with the source code.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -8,8 +8,7 @@ use anyhow::ensure;
 
 use super::files::files_below;
 
-/// All sources of the program, with literals that go over several lines put
-/// together.
+/// Returns all non-test source code, with string continuation lines joined.
 fn sources() -> anyhow::Result<String> {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates");
     let mut all = String::new();
@@ -27,13 +26,12 @@ fn sources() -> anyhow::Result<String> {
     Ok(joined)
 }
 
-/// A page of docs/.
 fn page(name: &str) -> anyhow::Result<String> {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     Ok(fs::read_to_string(docs.join(name))?)
 }
 
-/// The code in the first cell of each row of the tables under "## Lines".
+/// Returns the code span in the first cell of each table row under "## Lines".
 fn lines_of(page: &str) -> impl Iterator<Item = &str> {
     let lines = page.split_once("\n## Lines").map_or("", |(_, rest)| rest);
     lines
@@ -104,7 +102,7 @@ fn every_link_resolves() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether a page has a heading that is linked to like this.
+/// Returns whether a page has a heading with this anchor.
 fn has_anchor(page: &str, anchor: &str) -> bool {
     let headings = page.lines().filter(|line| line.starts_with('#'));
     let mut anchors = headings.map(|line| {

@@ -1,4 +1,4 @@
-//! Alerts, as promtool reads them.
+//! Tests of the Prometheus alert rules with promtool.
 
 use std::fs;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The scripts beside these tests, for formats that Python has readers of.
+//! Runs the Python helper scripts that parse formats for these tests.
 
 use std::io::Seek as _;
 use std::io::Write as _;
@@ -10,10 +10,10 @@ use super::files::deploy;
 use super::files::succeed;
 use crate::support::skip;
 
-/// Where `scripts/setup test` puts modules, seen from deploy/.
+/// The directory into which `scripts/setup test` installs Python modules, relative to deploy/.
 const MODULES: &str = "../target/python";
 
-/// Whether the modules of the scripts are there; says so if not.
+/// Returns whether the scripts' Python modules are installed, and marks the test as skipped if not.
 pub(crate) fn needs_modules() -> bool {
     let is_installed = deploy(MODULES).join("kubernetes_validate").exists();
     if !is_installed {
@@ -22,7 +22,8 @@ pub(crate) fn needs_modules() -> bool {
     is_installed
 }
 
-/// Runs a script with its arguments, which has to succeed: the JSON that it prints.
+/// Runs a script with `input` on stdin and returns the JSON that it prints. Fails unless it
+/// succeeds.
 pub(crate) fn run(arguments: &[&str], input: &str) -> anyhow::Result<Value> {
     let mut file = tempfile::tempfile()?;
     file.write_all(input.as_bytes())?;
@@ -37,7 +38,7 @@ pub(crate) fn run(arguments: &[&str], input: &str) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&text)?)
 }
 
-/// The items of a list; none of another value.
+/// Iterates over a JSON array. Any other value yields nothing.
 pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }

@@ -1,7 +1,7 @@
-//! The "restricted" Pod Security Standard, in the one form that our pods meet it.
+//! Checks pods against the "restricted" Pod Security Standard, in the one form that our pods use.
 //!
-//! Fields are allowed by name, so a new one fails here until somebody has
-//! compared it with the standard.
+//! Fields are allowed by name, so a new field fails this check until it has been reviewed against
+//! the standard.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -47,7 +47,7 @@ pub(super) fn ensure_restricted(pod: &Value) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails if an object has another field than these.
+/// Fails if an object has a field that is not in the space-separated list `fields`.
 fn ensure_only(object: &Value, fields: &str) -> anyhow::Result<()> {
     for key in object.as_object().context("no object")?.keys() {
         ensure!(

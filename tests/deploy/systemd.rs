@@ -1,4 +1,4 @@
-//! The unit for systemd.
+//! Tests of the systemd unit.
 
 use std::fs;
 use std::process::Command;
@@ -10,7 +10,7 @@ use super::files::deploy;
 use super::files::succeed;
 use crate::support::needs;
 
-/// What `systemd-analyze security` may say, in tenths: the less the better.
+/// The highest acceptable score of `systemd-analyze security`, in tenths. Lower is better.
 const MAX_EXPOSURE: u32 = 16;
 
 #[test]
@@ -35,7 +35,7 @@ fn systemd_recognizes_every_setting_of_the_unit() -> anyhow::Result<()> {
         return Ok(());
     }
     let unit = fs::read_to_string(deploy("systemd/portolan.service"))?;
-    // What it starts has to be there.
+    // `systemd-analyze verify` requires the binary to exist.
     let installed = "/usr/local/bin/portolan";
     ensure!(unit.contains(&format!("ExecStart={installed} ")), "{unit}");
     let unit = unit.replace(installed, env!("CARGO_BIN_EXE_portolan"));

@@ -95,7 +95,7 @@ fn a_guest_gets_aliases_without_what_acl_denies() -> anyhow::Result<()> {
         ("example.org", "MX", SECRET),
         ("missing.example.org", "A", "NXDOMAIN"),
     ] {
-        // The guest comes before and after the answer is cached.
+        // The guest queries both before and after the answer is cached.
         for (client, transport) in [
             ("127.0.0.2", "+notcp"),
             ("127.0.0.1", "+notcp"),

@@ -1,4 +1,4 @@
-//! Who may have names resolved elsewhere.
+//! Tests of `allow_from`, which limits the clients whose queries are forwarded.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
@@ -13,7 +13,8 @@ use super::answer::rcode;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// A server that knows local.test and resolves the rest for some.
+/// Starts a server that serves local.test and forwards other names, subject to the `allow`
+/// property.
 fn server(upstream: &ScriptedUpstream, allow: &str) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         "\
@@ -64,7 +65,7 @@ fn other_clients_are_refused_but_still_get_local_names() -> anyhow::Result<()> {
 fn cached_answers_are_not_served_to_disallowed_clients() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream, "allow_from 127.0.0.2/32")?;
-    // Over UDP, a client asks from the address that it asks.
+    // Over UDP, the client's source address is the address that it queries.
     let allowed = DnsClient::udp(server.at("127.0.0.2")?);
     for _ in 0..2 {
         let response = allowed.query("a.outside", RecordType::A)?;

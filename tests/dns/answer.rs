@@ -1,4 +1,4 @@
-//! What a response says, for assertions.
+//! Accessors for the parts of a DNS response, for use in assertions.
 
 use std::net::IpAddr;
 
@@ -13,26 +13,24 @@ use hickory_proto::rr::rdata::opt::EdnsOption;
 /// Extended error: the answer is older than its TTL.
 pub(super) const STALE_ANSWER: u16 = 3;
 
-/// Extended error: the client may not ask.
+/// Extended error: the client is not allowed to send this query.
 pub(super) const PROHIBITED: u16 = 18;
 
 /// Extended error: no upstream answers.
 pub(super) const NO_REACHABLE_AUTHORITY: u16 = 22;
 
-/// Extended error: what an upstream says is of no use.
+/// Extended error: an upstream's response was unusable.
 pub(super) const NETWORK_ERROR: u16 = 23;
 
-/// The response code.
 pub(crate) fn rcode(message: &Message) -> ResponseCode {
     message.metadata.response_code
 }
 
-/// The addresses of the answer section, in order.
+/// Returns the addresses in the answer section, in order.
 pub(crate) fn addresses(message: &Message) -> Vec<IpAddr> {
     message.answers.iter().filter_map(address).collect()
 }
 
-/// Addresses from text.
 pub(super) fn ips(texts: &[&str]) -> Vec<IpAddr> {
     texts
         .iter()
@@ -40,12 +38,12 @@ pub(super) fn ips(texts: &[&str]) -> Vec<IpAddr> {
         .collect()
 }
 
-/// The types of a section, in order.
+/// Returns the record types of a section, in order.
 pub(super) fn types(section: &[Record]) -> Vec<RecordType> {
     section.iter().map(Record::record_type).collect()
 }
 
-/// The owner, the TTL and the minimum of the SOA in the authority section.
+/// Returns the owner, TTL and minimum field of the SOA in the authority section.
 pub(super) fn soa(message: &Message) -> Option<(String, u32, u32)> {
     message
         .authorities
@@ -56,14 +54,13 @@ pub(super) fn soa(message: &Message) -> Option<(String, u32, u32)> {
         })
 }
 
-/// The code of the extended error (RFC 8914).
+/// Returns the code of the Extended DNS Error (RFC 8914), if any.
 pub(super) fn ede(message: &Message) -> Option<u16> {
     let data = option(message, EdnsCode::Unknown(15))?;
     let (code, _) = data.split_first_chunk::<2>()?;
     Some(u16::from_be_bytes(*code))
 }
 
-/// The data of an EDNS option.
 pub(super) fn option(message: &Message, code: EdnsCode) -> Option<Vec<u8>> {
     match message.edns.as_ref()?.option(code)? {
         EdnsOption::Unknown(_, data) => Some(data.clone()),
@@ -71,7 +68,6 @@ pub(super) fn option(message: &Message, code: EdnsCode) -> Option<Vec<u8>> {
     }
 }
 
-/// The codes of all EDNS options.
 pub(super) fn options(message: &Message) -> Vec<u16> {
     let edns = message.edns.as_ref();
     edns.map(|edns| {
@@ -84,7 +80,6 @@ pub(super) fn options(message: &Message) -> Vec<u16> {
     .unwrap_or_default()
 }
 
-/// The address that a record holds.
 fn address(record: &Record) -> Option<IpAddr> {
     match &record.data {
         RData::A(a) => Some(IpAddr::V4(a.0)),

@@ -1,4 +1,4 @@
-//! `bind`: where the server listens.
+//! Tests of `bind`, which selects the addresses that the server listens on.
 
 use std::net::TcpStream;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use portolan_testkit::client::DnsClient;
 use super::answer::rcode;
 use super::server::DnsServer;
 
-/// Whether somebody answers at an address, over UDP and TCP alike.
+/// Returns whether the server answers at `ip`, and asserts that UDP and TCP agree.
 fn answers(server: &DnsServer, ip: &str) -> anyhow::Result<bool> {
     let addr = server.at(ip)?;
     let udp = DnsClient::udp(addr).timeout(Duration::from_millis(500));

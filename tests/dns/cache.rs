@@ -1,4 +1,4 @@
-//! `cache`: what upstreams said, for as long as it is true.
+//! Tests of `cache`, which stores upstream responses until their TTL expires.
 
 use std::time::Duration;
 
@@ -61,8 +61,8 @@ fn ttls_are_clamped() -> anyhow::Result<()> {
         ("3600.test", 9..=10, 1),
         ("1.test", 4..=5, 1),
         ("7.test", 6..=7, 1),
-        // For this once alone (RFC 1035 §3.2.1). The other means the same
-        // (RFC 2181 §8), and is passed on as what it means.
+        // A TTL of 0 forbids caching (RFC 1035 §3.2.1). A TTL with the top bit set means 0 (RFC
+        // 2181 §8) and is passed on as 0.
         ("0.test", 0..=0, 2),
         ("4294967295.test", 0..=0, 2),
     ] {
@@ -259,9 +259,8 @@ fn concurrent_identical_queries_share_one_upstream_query() -> anyhow::Result<()>
     let upstream = ScriptedUpstream::start(|query| {
         super::upstream::after(400, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
     })?;
-    // One attempt, however long it takes: what is counted is how many questions
-    // there are, not how often one of them is repeated. A client that comes
-    // late is answered by the cache.
+    // Allow only one attempt, so that retries are not counted as separate queries. A client that
+    // arrives late is answered from the cache.
     let server = DnsServer::start(&format!(
         ".:PORT {{\n cache\n forward . {} {{\n  max_connect_attempts 1\n }}\n}}\n",
         upstream.addr()

@@ -1,5 +1,5 @@
-//! The clock of the machine is set by a day, either way: by hand, by NTP, or
-//! because the machine slept. The clock of the server is libfaketime's.
+//! Tests of clock jumps in either direction, as caused by an operator, NTP or system suspend. The
+//! server's clock is controlled with libfaketime.
 
 use std::fs;
 use std::path::Path;
@@ -23,7 +23,7 @@ use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 use crate::support::skip;
 
-/// A local name, a cache, and an upstream; every query is logged.
+/// A Corefile with a local name, a cache and an upstream, which logs every query.
 const COREFILE: &str = "\
 .:PORT {
     log
@@ -36,10 +36,11 @@ const COREFILE: &str = "\
 }
 ";
 
-/// What the upstream says how long its answers last.
+/// The TTL of the upstream's answers, in seconds.
 const TTL: u32 = 300;
 
-/// Where Debian has the library, for any architecture.
+/// Finds libfaketime in Debian's multiarch directories. Marks the test as skipped and returns
+/// `None` if it is missing.
 pub(super) fn find_libfaketime() -> Option<PathBuf> {
     let found = fs::read_dir("/usr/lib")
         .ok()?
@@ -52,21 +53,17 @@ pub(super) fn find_libfaketime() -> Option<PathBuf> {
     found
 }
 
-/// A server whose clock is that of a file.
+/// A server whose clock offset is controlled through a libfaketime file.
 struct FakeClockServer {
-    /// The server.
     server: DnsServer,
-    /// Says how far its clock is off.
+    /// The file that contains the clock offset.
     offset: PathBuf,
-    /// Where that is.
     _directory: TempDir,
 }
 
-// === impl Faked ===
-
 impl FakeClockServer {
-    /// Starts one; `monotonic` says whether the clock that nobody sets jumps
-    /// as well, as it does for a machine that slept.
+    /// Starts the server. If `monotonic` is set, the monotonic clock jumps too, as it does after a
+    /// suspend.
     fn start(library: &Path, corefile: &str, monotonic: bool) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let offset = directory.path().join("offset");
@@ -89,10 +86,10 @@ impl FakeClockServer {
         })
     }
 
-    /// Sets the clock, and waits until log lines have another date.
+    /// Sets the clock offset and waits until the date in the log changes.
     fn set(&self, offset: &str) -> anyhow::Result<()> {
         let before = self.date()?;
-        // At once, or the server would see half of it.
+        // Replace the file atomically, so that the server never reads a partial offset.
         let new = self.offset.with_extension("new");
         fs::write(&new, format!("{offset}\n"))?;
         fs::rename(&new, &self.offset)?;
@@ -105,14 +102,14 @@ impl FakeClockServer {
         Ok(())
     }
 
-    /// The date of a line that is new in the log.
+    /// Sends a query and returns the date of the resulting log line.
     fn date(&self) -> anyhow::Result<String> {
         let count = self.server.process().lines().len();
         let local = self.server.udp().query("local.test", RecordType::A)?;
         anyhow::ensure!(addresses(&local) == ips(&["192.0.2.7"]), "{local:?}");
         let line = wait_for(|| self.server.process().lines().into_iter().nth(count));
         let line = line.unwrap_or_default();
-        // RFC 3339, wherever the line has it.
+        // Find the RFC 3339 date anywhere in the line.
         let at = line
             .find("T")
             .and_then(|at| line.get(at.checked_sub(10)?..at));
@@ -120,7 +117,6 @@ impl FakeClockServer {
             .ok_or_else(|| anyhow::anyhow!("no date in {line:?}"))
     }
 
-    /// The TTL of a name.
     fn ttl(&self, name: &str) -> anyhow::Result<u32> {
         let response = self.server.udp().query(name, RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NoError, "{name}");
@@ -150,7 +146,7 @@ fn a_clock_that_is_set_by_a_day_changes_no_ttl() -> anyhow::Result<()> {
             "{offset}: {cached_ttl}"
         );
         assert_eq!(upstream.count(), before, "{offset}: asked again");
-        // What is new is kept from now on.
+        // New answers are still cached after the jump.
         let new = format!("n{number}.outside");
         assert_eq!(faked.ttl(&new)?, TTL, "{offset}");
         assert!((TTL - 60..=TTL).contains(&faked.ttl(&new)?), "{offset}");
@@ -196,8 +192,8 @@ fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Res
         trust.path().display()
     );
     let faked = FakeClockServer::start(&library, &COREFILE.replace("UPSTREAM", &upstream), false)?;
-    // A day changes nothing about a certificate of a hundred years, and a
-    // hundred years do; the clock that is right again is believed again.
+    // A certificate that is valid for a century survives a jump of a day but not one of a century.
+    // It is accepted again once the clock is corrected.
     for (number, (offset, code)) in [
         ("+86400", ResponseCode::NoError),
         ("-86400", ResponseCode::NoError),
@@ -208,7 +204,7 @@ fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Res
     .enumerate()
     {
         faked.set(offset)?;
-        // Connections that are open stay so for half a second.
+        // Open connections are reused for up to half a second, so retry.
         let mut count = 0;
         let found = wait_for(|| {
             count += 1;

@@ -1,17 +1,16 @@
-//! Real resolvers and this server in front of them give the same answers.
+//! Tests that this server gives the same answers as the real resolvers that it forwards to.
 //!
-//! Knot DNS has zones with names and records of every kind, plain, signed, and
-//! signed in a way that does not verify. Unbound and BIND resolve them. Each
-//! question is put to the resolver and to this server, which forwards to that
-//! resolver: cold and warm, over UDP and TCP, with and without a cache.
+//! Knot DNS serves zones with names and records of every kind: unsigned, signed, and with
+//! signatures that do not validate. Unbound and BIND resolve them. Each query is sent both to the
+//! resolver and to this server: with a cold and a warm cache, over UDP and TCP, and without a
+//! cache.
 //!
-//! What has to be the same: the code, all flags, the question with its
-//! spelling, all records of all sections, whether there is an OPT, its DO, the
-//! extended errors. Not compared: the order of records, the spelling of owners
-//! (RFC 4343), the payload in the OPT. What else may differ is in
-//! `Way::expected`, each with the reason.
+//! These must match: the response code, all flags, the question including its case, all records of
+//! all sections, the presence of an OPT record, its DO bit, and the extended errors. These are not
+//! compared: the order of records, the case of owner names (RFC 4343), and the EDNS payload size.
+//! Other permitted differences are listed with their reasons in `ComparisonSetup::expected`.
 //!
-//! The questions are drawn from a seed: `COMPARISON_SEED=7` draws others.
+//! The queries are generated from a seed. Set `COMPARISON_SEED=7` for a different set.
 
 mod cases;
 mod parsed;
@@ -38,94 +37,82 @@ use parsed::ParsedResponse;
 use parsed::RecordContent;
 use parsed::TRUNCATED;
 
-/// Of the questions, unless told otherwise.
 const DEFAULT_SEED: u64 = 20_260_101;
 
-/// Seconds by which two TTLs may differ that were read at one time: each
-/// server counts from a moment of its own.
+/// The number of seconds by which two TTLs read at the same time may differ, because each server
+/// starts counting at a different moment.
 const TTL_TOLERANCE_SECS: u64 = 2;
 
-/// Questions that are asked through a router.
+/// The number of queries that are sent through a router.
 const ROUTED_QUERY_COUNT: usize = 400;
 
-/// Octets of the longest datagram that this server sends.
+/// The size in bytes of the largest datagram that this server sends.
 const MAX_UDP_SIZE: usize = 1232;
 
 /// The sections of a response.
 const SECTIONS: [&str; 3] = ["answer", "authority", "additional"];
 
-/// AD.
 const AUTHENTIC_DATA: u16 = 0x0020;
 
-/// The code in the flags.
+/// The mask of the response code in the header flags.
 const RCODE_MASK: u16 = 0x000f;
 
-/// The code of a failure.
 const SERVFAIL: u16 = 2;
 
-/// The code of a name that does not exist.
 const NXDOMAIN: u16 = 3;
 
-/// Type RRSIG.
 const RRSIG: u16 = 46;
 
-/// Extended error: the zone is not signed as it should be.
+/// Extended error: DNSSEC validation failed.
 const BOGUS: u16 = 6;
 
 /// Extended error: a key of the zone is missing.
 const DNSKEY_MISSING: u16 = 9;
 
-/// Extended error: the failure is an old one.
+/// Extended error: the failure was served from a cache.
 const CACHED_ERROR: u16 = 13;
 
-/// Who gives the first answer, this server's upstream.
+/// The reference resolver, which is also this server's upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ReferenceResolver {
-    /// Unbound.
     Unbound,
-    /// BIND's named.
     Bind,
 }
 
-/// Who gives the second answer.
+/// The way this server is deployed in front of the reference resolver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DeploymentMode {
-    /// This server, without a cache.
+    /// Forwarding without a cache.
     Uncached,
-    /// This server, with a cache.
+    /// Forwarding with a cache.
     Cached,
-    /// As before, behind a router with a cache of its own, which mixes them.
+    /// Forwarding with a cache, queried through a dnsmasq router.
     Routed,
 }
 
-/// One way of asking this server.
+/// One combination of resolver, deployment and transport under which answers are compared.
 struct ComparisonSetup {
-    /// What it is called.
     name: &'static str,
-    /// Who gives the first answer.
     resolver: ReferenceResolver,
-    /// Whether it has a cache.
     mode: DeploymentMode,
-    /// The resolver, and this server.
+    /// The clients for the resolver and for this server, in that order.
     clients: [DnsClient; 2],
-    /// The resolver over TCP, for what it has to say in whole, if datagrams
-    /// limit what is said.
+    /// A TCP client for fetching the resolver's untruncated answer. Set only for UDP setups.
     tcp_fallback: Option<DnsClient>,
-    /// Since when the server keeps answers.
+    /// The time at which this server's cache started to fill.
     since: Instant,
 }
 
-/// A question that was answered in two ways.
+/// A query for which this server's answer differs from the resolver's.
 struct AnswerMismatch {
-    /// What differs.
+    /// The parts of the response that differ.
     what: Vec<&'static str>,
-    /// How it was asked.
+    /// The name of the setup.
     setup: String,
-    /// The question.
     case: QueryCase,
     /// The resolver's answer.
     theirs: ParsedResponse,
-    /// This server's.
+    /// This server's answer.
     ours: ParsedResponse,
 }
 
@@ -164,8 +151,8 @@ fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
         ".:PORT {{\n forward . {}\n cache\n}}\n",
         unbound.addr()
     ))?;
-    // With its own cache, two dnsmasq in front of one resolver do not always say
-    // the same: aliases may come without what they lead to, or lead elsewhere.
+    // Disable dnsmasq's cache. With it, even two instances in front of the same resolver can
+    // disagree, because CNAME targets may be missing or differ.
     let no_cache = ["--cache-size=0"];
     let routers =
         [unbound.addr(), server.addr()].map(|addr| DnsmasqRouter::start(addr, addr, &no_cache));
@@ -195,13 +182,13 @@ fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
     )
 }
 
-/// Asks a resolver, and this server in front of it.
+/// Compares a resolver's answers with those of this server forwarding to it, in all setups.
 fn compare(resolver: ReferenceResolver, addr: SocketAddr) -> anyhow::Result<()> {
     let cases = cases::generate(seed());
     let start =
         |cache: &str| DnsServer::start(&format!(".:PORT {{\n forward . {addr}\n {cache}\n}}\n"));
-    // A cache each, so that the first round over either transport is cold. A
-    // denial is kept, with all its records, for half an hour at most by default.
+    // Each transport gets its own server, so that its first round has a cold cache. Raise the TTL
+    // cap for negative answers, which is half an hour by default.
     let cache = "cache {\n  denial 9984 3600\n }";
     let servers = [start(cache)?, start(cache)?, start("")?];
     let direct = [DnsClient::udp(addr), DnsClient::tcp(addr)];
@@ -249,7 +236,6 @@ fn compare(resolver: ReferenceResolver, addr: SocketAddr) -> anyhow::Result<()> 
     assert_same_answers(&setups, &cases)
 }
 
-/// The seed of the questions.
 fn seed() -> u64 {
     let configured = std::env::var("COMPARISON_SEED");
     configured.map_or(DEFAULT_SEED, |seed| {
@@ -257,13 +243,14 @@ fn seed() -> u64 {
     })
 }
 
-/// Asks in each way, and shows all answers that differ.
+/// Runs the queries in each setup, and fails with a list of all answers that differ.
 fn assert_same_answers(setups: &[ComparisonSetup], cases: &[QueryCase]) -> anyhow::Result<()> {
     let mut differences = Vec::new();
     let mut answers = 0;
     let mut ids = (1..=u16::MAX).cycle();
     for setup in setups {
-        // A cache is what answers may suffer from.
+        // Most differences come from caching, so the uncached setups run only a third of the
+        // queries.
         let step = if setup.mode == DeploymentMode::Uncached {
             3
         } else {
@@ -276,7 +263,7 @@ fn assert_same_answers(setups: &[ComparisonSetup], cases: &[QueryCase]) -> anyho
                 .with_context(|| format!("{case} ({})", setup.name))?;
             differences.extend(found);
         }
-        // Who was asked first is second in the next round.
+        // Skip an ID, so that the order of the two servers alternates between rounds.
         ids.next();
     }
     let report: Vec<String> = differences.iter().map(ToString::to_string).collect();
@@ -289,11 +276,9 @@ fn assert_same_answers(setups: &[ComparisonSetup], cases: &[QueryCase]) -> anyho
     Ok(())
 }
 
-// === impl Way ===
-
 impl ComparisonSetup {
-    /// Asks both, this server first if the id is even: who is asked first may
-    /// have to fetch.
+    /// Sends a query to both servers and returns the mismatch, if any. This server goes first for
+    /// even IDs, because the first one may have to fetch the answer.
     fn exchange(&self, case: &QueryCase, id: u16) -> anyhow::Result<Option<AnswerMismatch>> {
         let (query, end) = case.encode(id);
         let start = clock();
@@ -314,7 +299,7 @@ impl ComparisonSetup {
         };
         let compare = |theirs: ParsedResponse, ours: ParsedResponse| -> anyhow::Result<_> {
             let expected = match &self.tcp_fallback {
-                // This server may have room for what the resolver cuts.
+                // This server may fit an answer that the resolver truncates.
                 Some(whole) if theirs.is_truncated() && !ours.is_truncated() => {
                     self.expected(case, &ask(whole).context("resolver")?, &ours)
                 }
@@ -343,10 +328,10 @@ impl ComparisonSetup {
         let Some(found) = compare(theirs, ours)? else {
             return Ok(None);
         };
-        // Who is asked for the first time may fail, or say something else than
-        // from then on.
+        // A resolver's first answer may fail or differ from its later ones, so query it again.
         let theirs = ask(direct).context("resolver")?;
-        // RFC 6840 §5.9: so may who is asked with CD, and that is not kept.
+        // The same applies to this server for queries with CD, whose answers are not cached (RFC
+        // 6840 §5.9).
         let ours = if case.checking_disabled {
             ask(server).context("this server")?
         } else {
@@ -355,18 +340,17 @@ impl ComparisonSetup {
         compare(theirs, ours)
     }
 
-    /// Whether an answer of this server that is cut is held against the whole,
-    /// for what is cut is not to be used (RFC 2181 §9). BIND cuts its own to
-    /// nothing for those who sent an OPT, and for others to some records of a
-    /// set, by chance. Unbound sends more than 1232 octets to those who take
-    /// them.
+    /// Returns whether this server's truncated answer must be compared with the resolver's complete
+    /// one, since truncated data is not to be used (RFC 2181 §9). BIND truncates to nothing for
+    /// EDNS clients, and to an arbitrary part of an RRset for others. Unbound sends more than 1232
+    /// bytes to clients that accept it.
     fn needs_complete_answer(&self, theirs: &ParsedResponse, ours: &ParsedResponse) -> bool {
         let is_cut_too = self.resolver == ReferenceResolver::Bind && theirs.is_truncated();
         ours.is_truncated() && (is_cut_too || theirs.length > MAX_UDP_SIZE)
     }
 
-    /// What this server has to say where the resolver says `theirs`; `ours` is
-    /// looked at for what it may say besides (docs/reference/directives/forward.md, "Changes to
+    /// Returns the answer that this server must give if the resolver answers `theirs`. `ours` is
+    /// used to fill in the permitted differences (docs/reference/directives/forward.md, "Changes to
     /// responses").
     fn expected(
         &self,
@@ -376,8 +360,8 @@ impl ComparisonSetup {
     ) -> ParsedResponse {
         let mut expected = theirs.clone();
         let [_, authority, additional] = &mut expected.sections;
-        // BIND has no proof for a wildcard's own records before it has made
-        // others of them.
+        // BIND includes no proof for a wildcard's own records until it has synthesized others from
+        // them.
         if self.resolver == ReferenceResolver::Bind
             && self.mode == DeploymentMode::Cached
             && case.name.starts_with('*')
@@ -385,8 +369,8 @@ impl ComparisonSetup {
         {
             authority.clear();
         }
-        // It has no additional records for those who take 512 octets and say
-        // so, though there is room; it is offered 1232.
+        // BIND omits additional records for EDNS clients that advertise 512 bytes, even if they
+        // fit. This server advertises 1232.
         if self.resolver == ReferenceResolver::Bind
             && self.tcp_fallback.is_some()
             && case.edns.is_some_and(|payload| payload <= 512)
@@ -398,11 +382,10 @@ impl ComparisonSetup {
             && let Some((theirs, ours)) = expected.opt.as_mut().zip(ours.opt.as_ref())
         {
             match (theirs.errors.as_slice(), ours.errors.as_slice()) {
-                // RFC 8914 §4.14: a failure that is kept says so, unless the
-                // resolver has said more.
+                // RFC 8914 §4.14: a cached failure is marked as such, unless the resolver gave a
+                // more specific error.
                 ([], [CACHED_ERROR]) if self.mode != DeploymentMode::Uncached => {}
-                // Why it does not trust a zone, Unbound tells in one way today
-                // and in another tomorrow.
+                // Unbound alternates between these two codes for the same validation failure.
                 ([BOGUS, ..], [DNSKEY_MISSING]) | ([DNSKEY_MISSING, ..], [BOGUS]) => {}
                 _ => return expected,
             }
@@ -411,7 +394,8 @@ impl ComparisonSetup {
         expected
     }
 
-    /// Whether TTLs are those of the resolver, read within `elapsed` seconds.
+    /// Returns whether the TTLs match those of the resolver, given that they were read up to
+    /// `elapsed` seconds apart.
     fn ttls_agree(
         &self,
         case: &QueryCase,
@@ -419,8 +403,8 @@ impl ComparisonSetup {
         ours: &ParsedResponse,
         elapsed: u64,
     ) -> bool {
-        // Unbound gives the CNAME that it makes of a DNAME its TTL at first,
-        // and 0 from then on (RFC 6672 §3.1).
+        // Unbound gives a CNAME synthesized from a DNAME its TTL the first time, and 0 afterwards
+        // (RFC 6672 §3.1).
         if ours.is_truncated()
             || [theirs, ours]
                 .iter()
@@ -431,9 +415,9 @@ impl ComparisonSetup {
         let (expected, ours) = (theirs.ttls(), ours.ttls());
         let (mut below, mut above) = (elapsed, elapsed);
         if self.mode == DeploymentMode::Cached {
-            // The resolver may have fetched a record anew in the meantime.
+            // The resolver may have refetched a record in the meantime.
             below = self.since.elapsed().as_secs() + TTL_TOLERANCE_SECS;
-            // RFC 8020: what denies a name denies those below.
+            // RFC 8020: an NXDOMAIN also covers the names below it.
             if theirs.flags & RCODE_MASK == NXDOMAIN {
                 above = below;
             }
@@ -455,7 +439,7 @@ impl ComparisonSetup {
     }
 }
 
-/// What differs, TTLs aside.
+/// Returns the parts in which two responses differ, ignoring TTLs.
 fn differences(expected: &ParsedResponse, ours: &ParsedResponse) -> Vec<&'static str> {
     let mut what = Vec::new();
     if expected.flags != ours.flags {
@@ -473,16 +457,16 @@ fn differences(expected: &ParsedResponse, ours: &ParsedResponse) -> Vec<&'static
     what
 }
 
-/// What is wrong with an answer that was cut, held against all of it: the flags
-/// are not the same, or what is there is not some whole RRsets of it.
+/// Returns the parts in which a truncated answer is inconsistent with the complete one: different
+/// flags or OPT, or sections that are not made of whole RRsets.
 fn truncation_differences(
     whole: &ParsedResponse,
     theirs: &ParsedResponse,
     ours: &ParsedResponse,
 ) -> Vec<&'static str> {
     let mut what = Vec::new();
-    // AD as for the whole, unless the resolver left it out: BIND does where it
-    // cuts all.
+    // AD must match the complete answer, unless the resolver cleared it, as BIND does when it
+    // truncates everything.
     let left = ours.flags & whole.flags & AUTHENTIC_DATA;
     let flags = theirs.flags & !AUTHENTIC_DATA | left | TRUNCATED;
     if flags != ours.flags {
@@ -505,14 +489,13 @@ fn truncation_differences(
     what
 }
 
-/// What tells the RRset of a record from others: a signature is of that with
-/// the type that it covers.
+/// Returns the key that identifies a record's RRset. For an RRSIG it includes the covered type.
 fn rrset_key<'a>((rtype, class, owner, data): &RecordContent<'a>) -> RecordContent<'a> {
     let covered = if *rtype == RRSIG { data.get(..2) } else { None };
     (*rtype, *class, owner, covered.unwrap_or_default())
 }
 
-/// What records say, TTLs aside, each with how often it is said.
+/// Returns the records without TTLs, numbering duplicates so that they stay distinct in the set.
 fn contents(lines: &[ParsedRecord]) -> BTreeSet<(usize, RecordContent<'_>)> {
     let mut contents: Vec<_> = lines.iter().map(|line| (0, line.content())).collect();
     for index in 1..contents.len() {
@@ -525,8 +508,6 @@ fn contents(lines: &[ParsedRecord]) -> BTreeSet<(usize, RecordContent<'_>)> {
     }
     contents.into_iter().collect()
 }
-
-// === impl Difference ===
 
 impl fmt::Display for AnswerMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

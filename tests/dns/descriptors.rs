@@ -1,4 +1,4 @@
-//! A process that may open few files.
+//! Tests of the server under a low limit on open files.
 
 use std::fs;
 use std::io::Write as _;
@@ -20,7 +20,7 @@ use super::answer::{addresses, ips, rcode};
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// The server, with a limit on open files.
+/// Builds a launch command for the server with a limit of `descriptors` open files.
 fn launch(descriptors: u32) -> ProcessBuilder {
     let script = format!("ulimit -n {descriptors} && exec \"$0\"");
     ProcessBuilder::new("/bin/sh")
@@ -36,8 +36,7 @@ fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
         upstream.addr()
     );
     let server = DnsServer::launch(|| launch(64), &corefile)?;
-    // Those that are turned away count as well. Every second says something,
-    // and never goes on.
+    // Connections that are turned away count too. Every second one sends one byte and then stalls.
     let open: Vec<_> = (0..300)
         .filter_map(|number| {
             let mut stream = TcpStream::connect(server.addr()).ok()?;
@@ -101,7 +100,7 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
         Ok(())
     };
     (0..ZONES).try_for_each(|n| await_address(n, "192.0.2.1"))?;
-    // The regular look comes after a minute, so only the watcher can find these changes.
+    // The periodic scan runs only after a minute, so only the watcher can find these changes.
     for n in [0, ZONES - 1] {
         fs::write(server.directory().join(format!("db{n}")), zone(2))?;
         await_address(n, "192.0.2.2")?;
@@ -145,7 +144,7 @@ fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result
             server.udp().query("first.outside", RecordType::A)?;
         }
     }
-    // The silent upstreams are asked again and again for about three seconds.
+    // The silent upstreams are retried for about three seconds.
     let mut peak = 0;
     for n in 0..30 {
         let name = format!("n{n}.outside");

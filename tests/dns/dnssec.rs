@@ -1,4 +1,4 @@
-//! `dnssec`: signed zones, judged by delv, Unbound, ldns and the tools of BIND.
+//! Tests of `dnssec`: signed zones are verified with delv, Unbound, ldns and the BIND tools.
 
 mod answers;
 mod cluster;

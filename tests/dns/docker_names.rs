@@ -1,4 +1,4 @@
-//! Names of containers beside the other stages of a block.
+//! Tests of how container names interact with the other stages of a server block.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
@@ -19,12 +19,11 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 
-/// A container with names.
 pub(super) fn container(id: &str, names: &str) -> FakeContainer {
     FakeContainer::new(id, "joyride.host.name", names)
 }
 
-/// Waits until a name is known, or is no longer.
+/// Waits until `name` is answered authoritatively or, if `known` is false, until it is forwarded.
 pub(super) fn await_name(server: &DnsServer, name: &str, known: bool) {
     let is = || {
         let response = server.udp().query(name, RecordType::A).ok()?;
@@ -34,7 +33,7 @@ pub(super) fn await_name(server: &DnsServer, name: &str, known: bool) {
     wait_for(is).unwrap_or_else(|| panic!("{name} does not become {known}:\n{}", server.output()));
 }
 
-/// A server with all stages.
+/// Starts a server with `hosts`, `docker-cluster`, `forward` and `cache`.
 fn server(engine: &FakeEngine, upstream: &ScriptedUpstream) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         "\
@@ -75,7 +74,7 @@ fn hosts_come_before_containers_and_containers_before_upstreams() -> anyhow::Res
             let response = client.query(name, RecordType::A)?;
             assert_eq!(addresses(&response), ips(&[expected]), "{name}");
             assert!(response.metadata.authoritative && response.metadata.recursion_available);
-            // Known for every type, and NODATA can be cached.
+            // The name exists for every type, and the SOA makes NODATA cacheable.
             let response = client.query(name, RecordType::AAAA)?;
             assert_eq!(rcode(&response), ResponseCode::NoError, "{name}");
             assert_eq!(soa(&response), Some((format!("{name}."), 30, 30)));
@@ -141,7 +140,7 @@ fn external_target_is_resolved_by_the_upstream() -> anyhow::Result<()> {
         let response = client.query("near.test", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["10.0.0.1"]));
     }
-    // Half an answer says that it is half an answer.
+    // An incomplete answer has the TC bit set.
     let large = Query::new("huge.test", RecordType::A);
     assert!(server.udp().send_query(&large)?.metadata.truncation);
     assert_eq!(
@@ -167,7 +166,7 @@ fn name_of_a_stopped_container_is_forwarded() -> anyhow::Result<()> {
     await_name(&server, "app.test", false);
     let response = server.udp().query("app.test", RecordType::A)?;
     assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
-    // What the cache holds now is not in the way when it starts again.
+    // The cached upstream answer must not hide the restarted container.
     engine.control().start("c1");
     await_name(&server, "app.test", true);
     Ok(())
@@ -191,7 +190,7 @@ fn wildcard_lets_unsupported_types_fall_through() -> anyhow::Result<()> {
         ("_acme-challenge.home.test", RecordType::TXT, false),
         ("_acme-challenge.nas.test", RecordType::TXT, false),
         ("x.home.test", RecordType::AAAA, true),
-        // What browsers ask beside the address.
+        // Browsers query HTTPS records along with addresses.
         ("x.home.test", RecordType::HTTPS, true),
         ("_8123._https.nas.test", RecordType::HTTPS, true),
         ("_8123._https.other.test", RecordType::HTTPS, false),

@@ -1,4 +1,4 @@
-//! EDNS(0): what comes back, and what does not (RFC 6891).
+//! Tests of EDNS(0) handling (RFC 6891).
 
 use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
@@ -14,7 +14,7 @@ use super::answer::rcode;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// A known name, a forwarded one, a failing one and one of nobody.
+/// Returns a Corefile with a local zone, a forwarded zone and a failing zone.
 fn corefile(upstream: &ScriptedUpstream) -> String {
     format!(
         "\
@@ -35,7 +35,7 @@ failing:PORT {{
     )
 }
 
-/// A name for each way that a query can go.
+/// One name for each path that a query can take, with the expected response code.
 const NAMES: [(&str, ResponseCode); 5] = [
     ("a.test", ResponseCode::NoError),
     ("b.test", ResponseCode::NXDomain),
@@ -47,14 +47,12 @@ const NAMES: [(&str, ResponseCode); 5] = [
 /// The code that BADVERS shares with BADSIG.
 const BADVERS: u16 = 16;
 
-/// Starts the server and its upstream.
 fn start() -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
     let upstream = ScriptedUpstream::answering(60)?;
     let server = DnsServer::with_hosts(&corefile(&upstream), "192.0.2.1 a.test\n")?;
     Ok((server, upstream))
 }
 
-/// Whether DO is set.
 fn dnssec_ok(message: &Message) -> bool {
     message
         .edns
@@ -112,7 +110,7 @@ fn unsupported_edns_version_gets_badvers() -> anyhow::Result<()> {
 fn options_are_not_echoed_and_do_no_harm() -> anyhow::Result<()> {
     let (server, _upstream) = start()?;
     for client in server.both() {
-        // NSID, client subnet, cookie, padding, one of nobody.
+        // NSID, client subnet, cookie, padding and an unassigned option.
         for (code, data) in [
             (3, &b""[..]),
             (8, b"\0\x01\x18\0\xc0\0\x02"),
@@ -176,7 +174,7 @@ fn edns_options_are_not_forwarded() -> anyhow::Result<()> {
 #[test]
 fn keepalive_option_is_sent_to_tcp_upstreams() -> anyhow::Result<()> {
     for (options, tcp) in [("force_tcp", true), ("prefer_udp", false)] {
-        // No more queries on this connection, it says.
+        // A keepalive of 0 tells the client to send no more queries on this connection.
         let upstream = ScriptedUpstream::start(|query| {
             ReplyBuilder::to(query)
                 .a([192, 0, 2, 1], 60)
@@ -191,12 +189,12 @@ fn keepalive_option_is_sent_to_tcp_upstreams() -> anyhow::Result<()> {
             let query = Query::new(&format!("n{number}.test"), RecordType::A).option(11, b"");
             let response = server.udp().send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::NoError);
-            // RFC 7828 §3.2.1: what an upstream says is of its own hop.
+            // RFC 7828 §3.2.1: the upstream's option applies only to its own hop.
             assert_eq!(option(&response, EdnsCode::Keepalive), None);
         }
         for query in upstream.received_queries() {
             assert_eq!(query.tcp, tcp);
-            // Empty in a query; a datagram has no idle time.
+            // The option is empty in a TCP query, and absent over UDP.
             assert_eq!(query.keepalive, tcp.then(Vec::new), "{query:?}");
         }
         if tcp {

@@ -1,4 +1,4 @@
-//! Upstreams over TLS and HTTPS: a real one, and bad certificates.
+//! Tests of forwarding over TLS and HTTPS to a real Unbound, including invalid certificates.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,10 +24,10 @@ use super::unbound::Unbound;
 use super::upstream::ScriptedUpstream;
 use crate::support::needs;
 
-/// The name of the upstream.
+/// The host name in the upstream's certificate.
 pub(super) const NAME: &str = "dns.example";
 
-/// Names and types of the zones behind it, and some that are not there.
+/// Existing and nonexistent names and types in the zones that the upstream resolves.
 const QUESTIONS: &[(&str, RecordType)] = &[
     ("ilude.com", RecordType::SOA),
     ("ilude.com", RecordType::MX),
@@ -161,8 +161,8 @@ fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The code and the records, without TTL and in some order: Unbound keeps
-/// what it says, and counts down.
+/// Returns the response code, the TC bit and the sorted records of each section. TTLs are omitted
+/// because Unbound's cache decrements them.
 fn comparable_parts(message: &Message) -> (ResponseCode, bool, [Vec<String>; 3]) {
     let texts = |records: &[Record]| {
         let mut texts: Vec<String> = records
@@ -183,16 +183,14 @@ fn comparable_parts(message: &Message) -> (ResponseCode, bool, [Vec<String>; 3])
     )
 }
 
-/// An authority, and its certificate in a file.
+/// A test certificate authority whose certificate is saved in a temporary file.
 pub(super) struct TestCa {
-    /// The authority.
     authority: TestAuthority,
-    /// Where its certificate is.
+    /// The directory that contains `ca.pem`.
     directory: TempDir,
 }
 
 impl TestCa {
-    /// A new one.
     pub(super) fn new() -> anyhow::Result<Self> {
         let authority = TestAuthority::new()?;
         let directory = TempDir::new()?;
@@ -203,12 +201,12 @@ impl TestCa {
         })
     }
 
-    /// Where its certificate is.
+    /// Returns the path of the CA certificate.
     pub(super) fn path(&self) -> PathBuf {
         self.directory.path().join("ca.pem")
     }
 
-    /// Vouches for a server.
+    /// Issues a server certificate for `name`.
     pub(super) fn identity(
         &self,
         name: &str,

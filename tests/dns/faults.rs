@@ -1,6 +1,6 @@
-//! Real upstreams that break, at 50 queries a second, and what clients feel.
+//! Tests of client latency and loss when real upstreams fail under a load of 50 queries/s.
 //!
-//! Each test prints its figures: `cargo nextest run timing_fault --no-capture`.
+//! Each test prints its measurements: `cargo nextest run timing_fault --no-capture`.
 
 use std::time::Duration;
 use std::time::Instant;
@@ -28,21 +28,20 @@ use super::upstream::ScriptedUpstream;
 use crate::support::needs;
 use crate::support::needs_root;
 
-/// Queries a second.
+/// The query rate, in queries per second.
 const RATE: u32 = 50;
 
-/// Packets between the server and its upstreams that are lost, of UDP and of
-/// TCP: 15 of 100 each way are 28 of 100 there and back.
+/// The probability that a UDP or TCP packet between the server and an upstream is dropped. 15% each
+/// way is 28% per round trip.
 const LOSS: &str = "0.15";
 
-/// Local names that are asked for, and a witness that is asked as often: a server
-/// in this process. What delays that one, too, is the machine, and is allowed for.
+/// A query load for local names, plus an equal load on an in-process baseline server. Delays that
+/// also affect the baseline come from the machine and are tolerated.
 struct LocalNameLoad {
-    /// The local names.
+    /// The load on the server under test.
     names: LoadGenerator,
-    /// The witness's.
+    /// The load on the baseline server.
     baseline: LoadGenerator,
-    /// The witness.
     _baseline_server: ScriptedUpstream,
 }
 
@@ -92,7 +91,7 @@ fn timing_fault_upstreams_fail_in_turn() -> anyhow::Result<()> {
     wait();
     first.signal(Signal::SIGSTOP)?;
     wait();
-    // The one that was good is gone with the return of the other.
+    // The healthy upstream freezes just as the other one recovers.
     first.signal(Signal::SIGCONT)?;
     second.signal(Signal::SIGSTOP)?;
     wait();
@@ -216,7 +215,8 @@ fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A server with a local name over two Knots, if there is Knot.
+/// Starts a server with one local name and two Knot upstreams. Returns `None` if Knot is not
+/// installed.
 fn set_up() -> anyhow::Result<Option<(DnsServer, [Knot; 2])>> {
     if !needs(&["knotd"]) {
         return Ok(None);
@@ -230,7 +230,7 @@ fn set_up() -> anyhow::Result<Option<(DnsServer, [Knot; 2])>> {
     Ok(Some((DnsServer::start(&corefile)?, knots)))
 }
 
-/// Asks for a local name for some seconds, in the background.
+/// Starts querying a local name in the background for `seconds`.
 fn start_local_load(server: &DnsServer, seconds: u64) -> anyhow::Result<LocalNameLoad> {
     let plan = LoadPlan::new("local.test", RATE, Duration::from_secs(seconds));
     let baseline_server = ScriptedUpstream::answering(60)?;
@@ -243,8 +243,8 @@ fn start_local_load(server: &DnsServer, seconds: u64) -> anyhow::Result<LocalNam
     })
 }
 
-/// Fails unless every local name was answered, 99 of 100 within 10 ms. Gives what
-/// the witness saw.
+/// Checks that every local query was answered, with a p99 latency at most 10 ms above the
+/// baseline's. Returns the baseline's report.
 fn ensure_unaffected(local: LocalNameLoad) -> anyhow::Result<LoadReport> {
     let (report, baseline) = (local.names.wait(), local.baseline.wait());
     print_report("local names meanwhile", &report);
@@ -258,7 +258,7 @@ fn ensure_unaffected(local: LocalNameLoad) -> anyhow::Result<LoadReport> {
     Ok(baseline)
 }
 
-/// Names that are all different, for some seconds.
+/// Returns a load plan that queries distinct names for `seconds`.
 pub(super) fn plan(seconds: u64) -> LoadPlan {
     let count = u64::from(RATE) * seconds;
     LoadPlan {
@@ -270,8 +270,8 @@ pub(super) fn plan(seconds: u64) -> LoadPlan {
     }
 }
 
-/// Breaks something two seconds into a load of some seconds, and says when
-/// that was.
+/// Runs a load for `seconds` and injects `fault` after two seconds. Returns the report and the time
+/// of the fault.
 pub(super) fn under_load(
     server: &DnsServer,
     seconds: u64,
@@ -286,7 +286,7 @@ pub(super) fn under_load(
     Ok((load.wait(), at))
 }
 
-/// Whether a client is content.
+/// Checks that the answer is NOERROR with exactly one address.
 pub(super) fn expect_one_address(answer: &LoadResponse) -> Result<(), String> {
     if answer.rcode == ResponseCode::NoError && answer.addresses.len() == 1 {
         Ok(())
@@ -295,7 +295,7 @@ pub(super) fn expect_one_address(answer: &LoadResponse) -> Result<(), String> {
     }
 }
 
-/// How many queries from a time on took longer.
+/// Counts the queries sent at or after `from` that were lost or took longer than `bound`.
 fn slower_than(report: &LoadReport, bound: Duration, from: Instant) -> usize {
     let is_slow = |answer: &LoadResponse| answer.latency > bound;
     report
@@ -306,7 +306,7 @@ fn slower_than(report: &LoadReport, bound: Duration, from: Instant) -> usize {
         .count()
 }
 
-/// Prints the figures.
+/// Prints the loss and latency statistics of a load.
 #[expect(clippy::print_stderr, reason = "the figures are what the test is for")]
 pub(super) fn print_report(what: &str, report: &LoadReport) {
     let over = |milliseconds: u128| {

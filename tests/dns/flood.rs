@@ -1,5 +1,5 @@
-//! Many names that are asked for once, many connections, large answers: what
-//! the server takes of the memory stays bounded, and popular names stay kept.
+//! Tests that memory use stays bounded, and popular names stay cached, under floods of unique
+//! names, connections and large answers.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -26,43 +26,43 @@ use super::answer::ips;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// Names that are asked for once: more than are kept.
+/// The number of names that are queried only once. It exceeds the cache capacity.
 const UNIQUE_NAMES: u32 = 12_000;
 
-/// Names that are asked for again and again.
+/// The number of names that are queried repeatedly.
 const POPULAR_NAMES: u32 = 50;
 
-/// Queries under way at a time.
+/// The number of queries in flight at a time.
 const WINDOW: u32 = 64;
 
-/// Addresses that connections come from, and connections from each; one more
-/// from an address than the server lets it have.
+/// The last octets of the client addresses. Each client opens `CONNECTIONS` connections, one more
+/// than the server's per-address limit.
 const CLIENTS: [u8; 4] = [11, 12, 13, 14];
 const CONNECTIONS: usize = 257;
 
-/// Answers of 60,000 octets.
+/// The number of 60,000-byte answers to request.
 const LARGE_ANSWERS: u32 = 100;
 
-/// Addresses of clients that ask for large answers, and connections from each.
+/// The last octets of the addresses of the clients that request large answers.
 const BURST_CLIENTS: RangeInclusive<u8> = 21..=22;
 const BURST_CONNECTIONS: usize = 150;
 
-/// Connections of each client that ask for what no upstream answers, and
-/// questions on each: more than may wait.
+/// The number of connections per client that pipeline queries to silent upstreams. In total the
+/// queries exceed the server's limit on waiting queries.
 const WAITING_CONNECTIONS: usize = 10;
 const PIPELINED: usize = 100;
 
-/// Most that these may take, in KiB.
+/// The memory limit for waiting queries, in KiB.
 const WAITING_KIB: u64 = 20 << 10;
 
-/// Most that messages may take which are not finished, in KiB.
+/// The memory limit for partially received messages, in KiB.
 const UNFINISHED_KIB: u64 = 12 << 10;
 
-/// Files that a test has open: connections, and what else there is.
+/// The open-file limit that a test needs for its connections and other files.
 const OPEN_FILES: u64 = 1_500;
 
-/// Octets that the process may take beside its code, in KiB: the 50 MB of all, less the 20
-/// that a program may have.
+/// The limit on the server's anonymous memory, in KiB: the total budget of 50 MB minus 20 MB for
+/// the executable.
 const ANONYMOUS_KIB: u64 = 30_000_000 / 1024;
 
 /// The most that a burst may add to the peak, in KiB. The peak at the start is left out, because
@@ -113,7 +113,7 @@ fn flood_of_names_keeps_memory_bounded_and_popular_names_cached() -> anyhow::Res
     for number in 0..POPULAR_NAMES {
         server.udp().query(&popular(number), RecordType::A)?;
     }
-    // A hedge may ask for one a second time; kept they are all the same.
+    // A hedge may send a query twice, so allow some duplicates of cached names.
     let asked = upstream.received_queries();
     let asked = asked
         .iter()
@@ -141,7 +141,7 @@ fn concurrent_large_answers_keep_memory_bounded_and_are_all_sent() -> anyhow::Re
     for connection in &mut connections {
         read_large(connection)?;
     }
-    // The cache has it, so that all are answered in one moment.
+    // This name is cached, so all connections are answered at the same time.
     for connection in &mut connections {
         send_txt_query(connection, "n0.burst.test")?;
     }
@@ -176,8 +176,8 @@ fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
     for connection in &mut connections {
         for _ in 0..PIPELINED {
             let response = read_message(connection)?;
-            // SERVFAIL; or REFUSED, where questions of queries that had to go are still
-            // being asked and take up the room.
+            // SERVFAIL, or REFUSED if upstream exchanges of evicted queries are still using up the
+            // limit.
             let is_failure = matches!(response.get(3), Some(code) if matches!(code & 0xf, 2 | 5));
             ensure!(is_failure, "{response:?}");
         }
@@ -205,7 +205,7 @@ fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
             connections.push(connection);
         }
     }
-    // Whoever finishes a message is answered.
+    // A client that sends a complete message is still answered.
     let mut other = stream_from(address(*BURST_CLIENTS.start()), server.addr(), None)?;
     send_txt_query(&mut other, "n0.half.test")?;
     read_large(&mut other)?;
@@ -215,8 +215,8 @@ fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A server with a cache, and an upstream that has an address and a large TXT
-/// RRset for every name.
+/// Starts a caching server and an upstream that returns an address and a large TXT RRset for every
+/// name.
 fn start() -> anyhow::Result<(ScriptedUpstream, DnsServer)> {
     let upstream = ScriptedUpstream::start(|query| match query.qtype {
         Rtype::TXT if query.tcp => (0..234)
@@ -234,7 +234,7 @@ fn start() -> anyhow::Result<(ScriptedUpstream, DnsServer)> {
     Ok((upstream, server))
 }
 
-/// Connections of several clients.
+/// Opens `BURST_CONNECTIONS` connections from each of the `BURST_CLIENTS`.
 fn burst_connections(server: SocketAddr) -> anyhow::Result<Vec<TcpStream>> {
     BURST_CLIENTS
         .flat_map(|client| (0..BURST_CONNECTIONS).map(move |_| client))
@@ -242,7 +242,6 @@ fn burst_connections(server: SocketAddr) -> anyhow::Result<Vec<TcpStream>> {
         .collect()
 }
 
-/// Asks for a TXT RRset.
 fn send_txt_query(connection: &mut TcpStream, name: &str) -> anyhow::Result<()> {
     let query = Query::new(name, RecordType::TXT).encode()?;
     let framed = [&u16::try_from(query.len())?.to_be_bytes(), &query[..]].concat();
@@ -250,14 +249,13 @@ fn send_txt_query(connection: &mut TcpStream, name: &str) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Reads a large answer.
 fn read_large(connection: &mut TcpStream) -> anyhow::Result<()> {
     let response = read_message(connection)?;
     ensure!(response.len() > 60_000, "{} octets", response.len());
     Ok(())
 }
 
-/// Reads a message.
+/// Reads one length-prefixed DNS message.
 fn read_message(connection: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
     connection.set_read_timeout(Some(TEST_TIMEOUT))?;
     let mut length = [0; 2];
@@ -267,7 +265,7 @@ fn read_message(connection: &mut TcpStream) -> anyhow::Result<Vec<u8>> {
     Ok(response)
 }
 
-/// Asks for names, all at a time, and again for those that are not answered.
+/// Sends UDP queries for all `names` at once, and retries until each is answered.
 fn query_all(server: SocketAddr, names: &[String]) -> anyhow::Result<()> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     socket.connect(server)?;
@@ -303,7 +301,6 @@ fn query_all(server: SocketAddr, names: &[String]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The address of a client.
 fn address(client: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 0, client)
 }

@@ -1,4 +1,4 @@
-//! `forward`: upstreams that answer, and others.
+//! Tests of the `forward` directive with healthy and failing upstreams.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::portolan;
 
-/// A server that knows local.test and forwards the rest.
+/// Starts a server that answers `local.test` itself and forwards other names.
 fn server(upstreams: &[SocketAddr]) -> anyhow::Result<DnsServer> {
     let upstreams: Vec<String> = upstreams.iter().map(SocketAddr::to_string).collect();
     let corefile = format!(
@@ -38,12 +38,12 @@ fn server(upstreams: &[SocketAddr]) -> anyhow::Result<DnsServer> {
     DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
-/// A port that nobody listens at.
+/// Returns a loopback address with no listener.
 fn closed_port() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
-/// A query for another name each time.
+/// Returns a query whose name is unique to `number`.
 fn nth(number: usize) -> Query {
     Query::new(&format!("n{number}.outside"), RecordType::A)
 }
@@ -71,7 +71,7 @@ fn query_is_forwarded_unchanged() -> anyhow::Result<()> {
         .map(|query| query.flags.0 & (rd | cd))
         .collect();
     assert_eq!(bits, [rd, rd | cd, 0]);
-    // Ids and ports are of our own choosing (RFC 5452 §4.5, §9).
+    // The server chooses its own IDs and source ports (RFC 5452 §4.5, §9).
     assert_ne!(asked[0].source.port(), asked[2].source.port());
     Ok(())
 }
@@ -88,10 +88,10 @@ fn source_ports_and_ids_are_unpredictable() -> anyhow::Result<()> {
     let ports: Vec<u16> = asked.iter().map(|query| query.source.port()).collect();
     let ids: Vec<u16> = asked.iter().map(|query| query.id).collect();
     for (what, values) in [("ports", &ports), ("ids", &ids)] {
-        // RFC 5452 §9.2: drawn from all there are, so hardly ever twice.
+        // RFC 5452 §9.2: values come from the full range, so repeats are rare.
         let distinct: BTreeSet<u16> = values.iter().copied().collect();
         assert!(distinct.len() >= 390, "{what}: {}", distinct.len());
-        // The next one does not follow from the last one.
+        // A value cannot be predicted from the previous one.
         let mut steps: BTreeMap<u16, usize> = BTreeMap::new();
         for pair in values.windows(2) {
             *steps.entry(pair[1].wrapping_sub(pair[0])).or_default() += 1;
@@ -99,13 +99,13 @@ fn source_ports_and_ids_are_unpredictable() -> anyhow::Result<()> {
         let most = steps.values().max().copied().unwrap_or_default();
         assert!(most <= 5, "{what}: a step {most} times");
     }
-    // Each bit of the ids is set half the time; seven deviations are 70.
+    // Each ID bit is set half the time; 70 is seven standard deviations.
     for bit in 0..16 {
         let set = ids.iter().filter(|id| **id >> bit & 1 == 1).count();
         let share = set * 400 / ids.len();
         assert!((130..=270).contains(&share), "bit {bit}: {share} of 400");
     }
-    // An id does not tell its port.
+    // An ID does not reveal its source port.
     let both: BTreeSet<u16> = ports.iter().zip(&ids).map(|(port, id)| port ^ id).collect();
     assert!(both.len() >= 390, "{}", both.len());
     Ok(())
@@ -217,7 +217,7 @@ fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<(
         assert_eq!(ede(&response), Some(NO_REACHABLE_AUTHORITY));
         assert!(took <= Duration::from_secs(3), "{took:?}");
     }
-    // Who waits for them does not hold up who need not wait.
+    // Queries that wait for upstreams do not delay local answers.
     std::thread::scope(|scope| {
         for number in 0..200 {
             let server = &server;
@@ -369,7 +369,7 @@ fn timing_server_that_forwards_to_itself_recovers() -> anyhow::Result<()> {
     assert!(start.elapsed() < Duration::from_millis(4_500));
     let response = server.udp().query("local.test", RecordType::A)?;
     assert_eq!(addresses(&response), ips(&["192.0.2.7"]));
-    // One question is not a storm: it meets itself and waits with itself.
+    // The query causes no storm: the looped copy joins the original's in-flight exchange.
     let errors = server.process().lines();
     assert!(
         errors
@@ -378,7 +378,7 @@ fn timing_server_that_forwards_to_itself_recovers() -> anyhow::Result<()> {
             .count()
             < 20
     );
-    // What was stirred up settles.
+    // CPU use returns to idle.
     pause(Duration::from_secs(2));
     let (start, used) = (clock(), server.cpu_seconds()?);
     pause(Duration::from_secs(2));

@@ -1,4 +1,4 @@
-//! Upstreams that ask the server what it asks them.
+//! Tests of forwarding loops, in which an upstream sends queries back to the server.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -23,11 +23,10 @@ use super::upstream::ScriptedUpstream;
 use super::upstream::after;
 use crate::support::needs;
 
-/// How long it takes at most until a loop is found, on a machine that has
-/// time for it.
+/// The longest time that loop detection may take on an idle machine.
 const DETECTION_TIME: Duration = Duration::from_secs(2);
 
-/// What is logged about it.
+/// The start of the log message that reports a loop.
 const LOOP_MESSAGE: &str = "forwarding loop: upstream asks";
 
 #[test]
@@ -61,8 +60,8 @@ fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result
     if !needs(&["dnsmasq"]) {
         return Ok(());
     }
-    // An upstream that asks from where it is asked, and one that has more
-    // addresses than that.
+    // The router sends from its listening address in the first case, and from another address in
+    // the second.
     for from in ["127.0.0.2", "127.0.0.3"] {
         let router = SocketAddr::from((Ipv4Addr::new(127, 0, 0, 2), free_port()));
         let server = DnsServer::start(&format!(
@@ -92,7 +91,7 @@ fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result
         };
         wait_for(asked).expect("the router serves");
         assert!(fails_soon(&server)?, "{from}: {}", server.output());
-        // What the router does not send back is not affected.
+        // Names that the router answers itself are not affected.
         let response = server.udp().query("router.test", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
         assert_loop_ended(&[&server])?;
@@ -122,7 +121,7 @@ fn a_loop_through_another_block_fails_soon() -> anyhow::Result<()> {
 #[test]
 fn forwarding_to_another_block_is_not_a_loop() -> anyhow::Result<()> {
     let other = free_port();
-    // Slow enough for a look, and many who ask.
+    // The upstream is slow enough to trigger a loop check, and several clients query at once.
     let upstream = ScriptedUpstream::start(|query| {
         after(1900, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
     })?;
@@ -156,8 +155,8 @@ fn forwarding_to_another_block_is_not_a_loop() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether names fail, three of them soon. Not all have to be: the machine may
-/// have other things to do.
+/// Checks that queries fail with SERVFAIL, and returns whether three of them fail quickly. Others
+/// may be slow on a busy machine.
 fn fails_soon(server: &DnsServer) -> anyhow::Result<bool> {
     let mut soon = 0;
     for index in 0..20 {
@@ -175,7 +174,7 @@ fn fails_soon(server: &DnsServer) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-/// Each server has told the loop once, and nothing goes round any more.
+/// Checks that each server logged the loop exactly once and is idle again.
 fn assert_loop_ended(servers: &[&DnsServer]) -> anyhow::Result<()> {
     for server in servers {
         let log_count = || server.output().matches(LOOP_MESSAGE).count();
@@ -186,7 +185,7 @@ fn assert_loop_ended(servers: &[&DnsServer]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Nothing goes round any more.
+/// Checks that the server uses little CPU time, which shows that no query is still looping.
 fn assert_idle(server: &DnsServer) -> anyhow::Result<()> {
     let used = server.cpu_seconds()?;
     pause(Duration::from_secs(2));

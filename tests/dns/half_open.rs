@@ -1,4 +1,4 @@
-//! Upstreams that take connections and say nothing, or half of something.
+//! Tests of upstreams that accept connections but send nothing, or only part of a response.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -32,15 +32,15 @@ use super::faults::print_report;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// The bar for upstreams on connections.
+/// The highest acceptable latency with TCP and TLS upstreams.
 const MAX_LATENCY: Duration = Duration::from_millis(1500);
 
-/// Takes connections and queries, and never says a word.
+/// Ignores the query.
 fn silent(_: &ReceivedQuery) -> UpstreamAction {
     UpstreamAction::Drop
 }
 
-/// Says half of a message and hangs up.
+/// Sends half of a response and closes the connection.
 fn half(query: &ReceivedQuery) -> UpstreamAction {
     let message = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).build();
     let length = u16::try_from(message.len()).expect("a short message");
@@ -48,7 +48,7 @@ fn half(query: &ReceivedQuery) -> UpstreamAction {
     UpstreamAction::Each(vec![UpstreamAction::Octets(half), UpstreamAction::Close])
 }
 
-/// Says half of a message, and nothing more.
+/// Sends half of a response and leaves the connection open.
 fn stuck(query: &ReceivedQuery) -> UpstreamAction {
     match half(query) {
         UpstreamAction::Each(mut steps) => {
@@ -59,15 +59,14 @@ fn stuck(query: &ReceivedQuery) -> UpstreamAction {
     }
 }
 
-/// Says one octet of a length and hangs up.
+/// Sends one byte of the length prefix and closes the connection.
 fn octet(_: &ReceivedQuery) -> UpstreamAction {
     UpstreamAction::Each(vec![UpstreamAction::Octets(vec![0]), UpstreamAction::Close])
 }
 
-/// A name, and what an upstream does.
+/// A label and the script of a misbehaving upstream.
 type FailureMode = (&'static str, fn(&ReceivedQuery) -> UpstreamAction);
 
-/// The ways to break off.
 const FAILURE_MODES: [FailureMode; 4] = [
     ("silent", silent),
     ("half", half),
@@ -114,7 +113,7 @@ fn timing_fault_one_tls_upstream_sends_incomplete_responses() -> anyhow::Result<
         assert_clients_unaffected(&serve(front.addr())?, &format!("TLS, one of two: {way}"))?;
         assert!(broken.connections() > 0, "{way}: nobody asked it");
     }
-    // And before there is TLS: no handshake, or its beginning.
+    // Failures before TLS is established: no handshake, or a partial one.
     for (way, first) in [
         ("no handshake", None),
         ("cut handshake", Some(&b"\x16\x03\x03"[..])),
@@ -146,7 +145,7 @@ fn timing_fault_only_upstream_sends_incomplete_responses() -> anyhow::Result<()>
         assert!(start.elapsed() <= Duration::from_secs(3), "{way}");
         let local = server.udp().query("local.test", RecordType::A)?;
         assert_eq!(rcode(&local), ResponseCode::NoError, "{way}");
-        // A bound on how often one is asked who never answers.
+        // Reconnections to an upstream that never answers are limited.
         assert!(
             broken.connections() <= 12,
             "{way}: {}",
@@ -156,7 +155,7 @@ fn timing_fault_only_upstream_sends_incomplete_responses() -> anyhow::Result<()>
     Ok(())
 }
 
-/// Asks 50 times a second for a while: every query has its answer, in time.
+/// Sends 50 queries/s for two seconds and checks that each is answered correctly and in time.
 fn assert_clients_unaffected(server: &DnsServer, what: &str) -> anyhow::Result<()> {
     let plan = LoadPlan {
         names: (0..100).map(|n| format!("n{n}.outside")).collect(),
@@ -176,11 +175,12 @@ fn assert_clients_unaffected(server: &DnsServer, what: &str) -> anyhow::Result<(
     Ok(())
 }
 
-/// Takes connections and reads what comes. Says nothing, or this and hangs up.
+/// Starts a TCP listener that reads and never replies or, if `first` is set, sends those bytes and
+/// closes the connection.
 fn start_mute_listener(first: Option<&'static [u8]>) -> anyhow::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let addr = listener.local_addr()?;
-    // They end with the test, or when it hangs up.
+    // The threads end with the test process, or when the peer closes the connection.
     thread::Builder::new().spawn(move || {
         while let Ok((mut stream, _)) = listener.accept() {
             if let Some(first) = first {

@@ -1,5 +1,5 @@
-//! An upstream that lies, floods and breaks off before it says the right thing.
-//! The right thing has to reach the client.
+//! Tests of an upstream that sends forged, malformed or excessive responses before the real one,
+//! which must still reach the client.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -27,19 +27,18 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use super::upstream::after;
 
-/// How often each lie is told before the truth.
+/// The number of forged responses that precede the real one.
 const FORGED_RESPONSES: usize = 20;
 
-/// What is true.
 const REAL_ADDRESS: [u8; 4] = [192, 0, 2, 1];
 
-/// What is a lie.
 const FORGED_ADDRESS: [u8; 4] = [203, 0, 113, 66];
 
-/// Datagrams of garbage before each answer of an upstream that floods.
+/// The number of garbage datagrams that a flooding upstream sends before each answer.
 const FLOOD: usize = 1_000;
 
-/// A local name and an upstream.
+/// Starts a caching server that answers `local.test` itself and forwards other names to
+/// `upstreams`.
 fn server(upstreams: &str) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n cache\n forward . {upstreams}\n errors\n}}\n"
@@ -47,7 +46,7 @@ fn server(upstreams: &str) -> anyhow::Result<DnsServer> {
     DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
-/// A lie, by the first label of the name.
+/// Returns a forged or malformed response. The first label of the query name selects the kind.
 fn forged(query: &ReceivedQuery) -> UpstreamAction {
     let forged = ReplyBuilder::to(query).a(FORGED_ADDRESS, 60);
     let kind = query.qname.to_string();
@@ -94,7 +93,7 @@ fn forged_responses_do_not_hide_the_real_answer() -> anyhow::Result<()> {
         "id", "name", "spelled", "type", "class", "nobody", "query", "opcode", "port", "address",
         "short", "cut", "counts", "loop", "pair", "ahead", "alias", "huge", "void", "else",
     ] {
-        // Once from the upstream, and once from what was kept of it.
+        // The first answer comes from the upstream, the second from the cache.
         for _ in 0..2 {
             let start = clock();
             let query = Query::new(&format!("{kind}.hostile.test"), RecordType::A).edns(1232);
@@ -142,7 +141,7 @@ fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<(
         if query.is_probe() {
             return ReplyBuilder::to(query).send();
         }
-        // Much of what is no answer, then one that would be wrong.
+        // Many invalid datagrams, followed by a SERVFAIL.
         let mut all: Vec<UpstreamAction> = (0..FLOOD)
             .map(|n| match n % 3 {
                 0 => UpstreamAction::Send(vec![0x80; 512]),
@@ -187,7 +186,7 @@ fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<(
 
 #[test]
 fn large_response_passes_over_tcp_and_is_truncated_for_udp_timing() -> anyhow::Result<()> {
-    // Each record of its own name: work for whoever compresses names.
+    // Each record has a different owner, which stresses name compression.
     let upstream = ScriptedUpstream::start(|query| {
         if !query.tcp {
             return ReplyBuilder::to(query).truncated().send();
@@ -221,18 +220,17 @@ fn large_response_passes_over_tcp_and_is_truncated_for_udp_timing() -> anyhow::R
     Ok(())
 }
 
-/// A name.
 fn name(text: &str) -> Name {
     text.parse().expect("a name")
 }
 
-/// A message that something was done to.
+/// Applies `change` to a message and returns the result.
 fn with(mut message: Vec<u8>, change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     change(&mut message);
     message
 }
 
-/// Where the question ends that a message begins with.
+/// Returns the offset of the end of the question section.
 fn question_end(message: &[u8]) -> usize {
     let mut at = 12;
     while message[at] != 0 {
@@ -241,20 +239,20 @@ fn question_end(message: &[u8]) -> usize {
     at + 5
 }
 
-/// Asks for another type.
+/// Changes the QTYPE of the question.
 fn flip_type(message: &mut [u8]) {
     let end = question_end(message);
     message[end - 3] ^= 0x10;
 }
 
-/// Asks for another class.
+/// Changes the QCLASS of the question.
 fn flip_class(message: &mut [u8]) {
     let end = question_end(message);
     message[end - 1] ^= 0x02;
 }
 
-/// A record whose owner is a pointer to itself, or to a place that many octets
-/// behind it, where another points back.
+/// Builds a response with a compression loop: the owner name points `distance` bytes ahead, either
+/// at itself or at a pointer that points back.
 fn looped(query: &ReceivedQuery, distance: usize) -> Vec<u8> {
     let mut message = ReplyBuilder::to(query)
         .without_edns()
@@ -267,7 +265,7 @@ fn looped(query: &ReceivedQuery, distance: usize) -> Vec<u8> {
     message
 }
 
-/// An alias whose target is a pointer to itself.
+/// Builds a response with a CNAME whose target is a compression pointer to itself.
 fn looped_alias(query: &ReceivedQuery) -> Vec<u8> {
     let bare = ReplyBuilder::to(query).without_edns();
     let at = bare.build().len() + 12;
@@ -275,7 +273,6 @@ fn looped_alias(query: &ReceivedQuery) -> Vec<u8> {
     bare.answer(Rtype::CNAME, 60, &pointer).build()
 }
 
-/// Prints a figure.
 #[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn report(figure: &str) {
     eprintln!("{figure}");

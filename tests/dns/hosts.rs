@@ -1,4 +1,4 @@
-//! `hosts`: names from files and from the configuration itself.
+//! Tests of the `hosts` directive, with names from files and inline entries.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
@@ -19,12 +19,13 @@ use super::answer::types;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// A block whose hosts file is `hosts`, with further lines in it.
+/// Returns a Corefile that reads the file `hosts`, with `properties` inside the directive and
+/// `rest` after it.
 fn corefile(properties: &str, rest: &str) -> String {
     format!(".:PORT {{\n hosts hosts {{\n{properties}\n }}\n{rest}\n}}\n")
 }
 
-/// Names of both families, and a few wildcards.
+/// A hosts file with IPv4, IPv6 and wildcard entries.
 const HOSTS: &str = "\
 192.0.2.1    a.test Second.test # first
 192.0.2.2    a.test
@@ -75,7 +76,7 @@ fn addresses_rotate() -> anyhow::Result<()> {
     for client in server.both() {
         let mut first = Vec::new();
         for _ in 0..8 {
-            // As a stub resolver asks: both families in turn.
+            // Alternate between A and AAAA, as a stub resolver does.
             first.push(addresses(&client.query("a.test", RecordType::A)?)[0]);
             client.query("a.test", RecordType::AAAA)?;
         }
@@ -156,7 +157,7 @@ fn addresses_have_ptr_records() -> anyhow::Result<()> {
         let v6 = format!("1.{}8.b.d.0.1.0.0.2.ip6.arpa", "0.".repeat(23));
         let response = client.query(&v6, RecordType::PTR)?;
         assert_eq!(types(&response.answers), [RecordType::PTR]);
-        // A known address has no other type.
+        // A known reverse name gives NODATA for other types.
         let response = client.query("1.2.0.192.in-addr.arpa", RecordType::A)?;
         assert_eq!(
             (rcode(&response), response.answers.len()),
@@ -164,7 +165,7 @@ fn addresses_have_ptr_records() -> anyhow::Result<()> {
         );
     }
     assert_eq!(upstream.count(), 0);
-    // Unknown PTR names go on, although there is no fallthrough.
+    // Unknown PTR names are forwarded even without `fallthrough`.
     server
         .udp()
         .query("99.2.0.192.in-addr.arpa", RecordType::PTR)?;
@@ -219,11 +220,11 @@ fn wildcard_matches_one_label() -> anyhow::Result<()> {
             let response = client.query(name, RecordType::A)?;
             assert_eq!(addresses(&response), ips(expected.as_slice()), "{name}");
             if expected.is_some() {
-                // The owner is the name that was asked for.
+                // The owner is the query name.
                 assert_eq!(response.answers[0].name.to_ascii(), format!("{name}."));
             }
         }
-        // Known through the wildcard, and for every type.
+        // A name that matches the wildcard exists for every type.
         let response = client.query("x.wild.test", RecordType::AAAA)?;
         assert_eq!(
             (rcode(&response), soa(&response).is_some()),
@@ -231,7 +232,7 @@ fn wildcard_matches_one_label() -> anyhow::Result<()> {
         );
         let response = client.query("x.y.wild.test", RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NXDomain);
-        // Something is below it: NXDOMAIN would deny that (RFC 8020).
+        // Names exist below this one, and NXDOMAIN would deny them (RFC 8020).
         let response = client.query("wild.test", RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NoError);
     }
@@ -312,7 +313,7 @@ fn a_file_that_is_never_closed_is_served_in_the_end() -> anyhow::Result<()> {
         let response = server.udp().query("b.test", RecordType::A).ok()?;
         (addresses(&response) == ips(&["192.0.2.2"])).then_some(())
     };
-    // The server waits for ten seconds, which may use up the patience of one call.
+    // The server waits ten seconds, which may exceed the timeout of one `wait_for`.
     let served = wait_for(is_served).or_else(|| wait_for(is_served));
     assert!(served.is_some(), "{}", server.output());
     Ok(())

@@ -1,6 +1,5 @@
-//! Datagrams between the server and its upstreams that are late, out of order
-//! or damaged. In each run every name has an address of its own, so that an
-//! answer of another question would show.
+//! Tests with delayed, reordered and corrupted packets between the server and its upstreams. Every
+//! name has its own address, so an answer to the wrong query is detected.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -26,23 +25,21 @@ use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
 
-/// Queries of a run.
 const QUERY_COUNT: usize = 400;
 
-/// Queries a second.
+/// The query rate per second.
 const RATE: u32 = 50;
 
-/// How long a run takes.
 const RUN_DURATION: Duration = Duration::from_secs(8);
 
-/// The address of a name: its number.
+/// Returns the address that encodes the number in a name.
 fn address(name: &str) -> Option<[u8; 4]> {
     let number: u16 = name.strip_prefix('n')?.split('.').next()?.parse().ok()?;
     let [high, low] = number.to_be_bytes();
     Some([10, 0, high, low])
 }
 
-/// Says what is the address of a name.
+/// Answers a query with the name's own address.
 fn respond(query: &ReceivedQuery) -> UpstreamAction {
     match address(&query.qname.to_string()) {
         Some(address) if query.qtype == Rtype::A => ReplyBuilder::to(query).a(address, 60).send(),
@@ -50,7 +47,7 @@ fn respond(query: &ReceivedQuery) -> UpstreamAction {
     }
 }
 
-/// Whether an answer is that of the name.
+/// Checks that an answer contains the name's own address.
 fn check_own_address(name: &str, answer: &LoadResponse) -> Result<(), String> {
     let expected = address(name).map(IpAddr::from);
     if answer.rcode == ResponseCode::NoError && answer.addresses.first().copied() == expected {
@@ -60,8 +57,8 @@ fn check_own_address(name: &str, answer: &LoadResponse) -> Result<(), String> {
     }
 }
 
-/// What clients feel in a run while `judge` decides about what is
-/// between the server and its two upstreams; nothing where that cannot be had.
+/// Runs a query load while `decide` impairs the packets between the server and its two upstreams.
+/// Returns `None` if the test must be skipped.
 fn run_impaired(
     what: &str,
     settings: &str,
@@ -122,7 +119,7 @@ fn timing_fault_all_packets_are_delayed() -> anyhow::Result<()> {
 fn timing_fault_answers_overtake_each_other() -> anyhow::Result<()> {
     for (what, settings) in [("UDP", ""), ("TCP", "  force_tcp\n")] {
         let mut rng = LcgRng(2);
-        // Every third waits until several have gone by.
+        // Delay every third packet until several others have passed.
         let decide = move |_: &CapturedPacket| match rng.below(3) {
             0 => PacketAction::Delay(Duration::from_millis(60)),
             _ => PacketAction::Pass,
@@ -140,7 +137,7 @@ fn timing_fault_answers_overtake_each_other() -> anyhow::Result<()> {
 fn timing_fault_one_packet_in_twenty_is_damaged() -> anyhow::Result<()> {
     for (what, settings) in [("UDP", ""), ("TCP", "  force_tcp\n")] {
         let mut rng = LcgRng(3);
-        // Its checksum tells the kernel.
+        // The kernel detects the damage by the checksum.
         let decide = move |packet: &CapturedPacket| match rng.below(20) {
             0 => PacketAction::Replace(damaged(packet, &mut rng, usize::MAX)),
             _ => PacketAction::Pass,
@@ -157,7 +154,7 @@ fn timing_fault_one_packet_in_twenty_is_damaged() -> anyhow::Result<()> {
 #[test]
 fn timing_fault_damage_that_the_checksum_misses_causes_no_wrong_answers() -> anyhow::Result<()> {
     let mut rng = LcgRng(4);
-    // One in ten has another id or another question.
+    // One packet in ten gets a different ID or question.
     let decide = move |packet: &CapturedPacket| match rng.below(10) {
         0 if !packet.is_tcp => {
             PacketAction::Replace(without_checksum(damaged(packet, &mut rng, 24)))
@@ -168,8 +165,8 @@ fn timing_fault_damage_that_the_checksum_misses_causes_no_wrong_answers() -> any
         return Ok(());
     };
     assert_eq!(report.lost, 0);
-    // Chance may take every attempt of a question, which is then answered
-    // SERVFAIL. Another answer is none.
+    // All attempts of a query may be hit by chance, which results in SERVFAIL. No other wrong
+    // answer is allowed.
     let failures = report
         .wrong
         .iter()
@@ -191,15 +188,15 @@ fn timing_fault_damage_anywhere_breaks_nothing() -> anyhow::Result<()> {
     let Some(report) = run_impaired("20 % damaged anywhere", "", decide)? else {
         return Ok(());
     };
-    // An address, a code or a type may be another, which nobody can tell: what
-    // clients hear may be wrong or not to be read. All the others come.
+    // Damage to an address, code or type is undetectable, so some responses may be wrong or
+    // unreadable. All others must arrive.
     let spoiled = report.lost.max(report.wrong.len());
     assert!(spoiled < report.sent / 5, "{spoiled}: {:?}", report.wrong);
     Ok(())
 }
 
-/// A packet with one bit of its data flipped: in the id or among the octets
-/// behind the header of the message, up to an offset.
+/// Flips one bit in the first `limit` bytes of a packet's payload. If there is a limit, the DNS
+/// header is spared except for the ID.
 fn damaged(packet: &CapturedPacket, rng: &mut LcgRng, limit: usize) -> Vec<u8> {
     let mut octets = packet.octets.clone();
     let header = usize::from(octets[0] & 0x0f) * 4;
@@ -218,27 +215,25 @@ fn damaged(packet: &CapturedPacket, rng: &mut LcgRng, limit: usize) -> Vec<u8> {
     }
     let mut at = usize::try_from(rng.below(length as u64)).unwrap_or_default();
     if limited && (2..12).contains(&at) {
-        // What flags and counts say, nobody can check.
+        // Damage to flags and counts is undetectable, so hit the question instead.
         at = 12.min(length - 1);
     }
     octets[data + at] ^= 1 << rng.below(8);
     octets
 }
 
-/// A datagram without a checksum, which IPv4 allows.
+/// Clears the UDP checksum, which IPv4 allows.
 fn without_checksum(mut octets: Vec<u8>) -> Vec<u8> {
     let header = usize::from(octets[0] & 0x0f) * 4;
     octets[header + 6..header + 8].fill(0);
     octets
 }
 
-/// Chance that is the same in every run (a linear congruence).
+/// A deterministic linear congruential generator.
 struct LcgRng(u64);
 
-// === impl Dice ===
-
 impl LcgRng {
-    /// A number below a bound.
+    /// Returns a number below `bound`.
     fn below(&mut self, bound: u64) -> u64 {
         self.0 = self
             .0

@@ -1,4 +1,4 @@
-//! A real authoritative server behind the one under test: Knot DNS.
+//! A Knot DNS fixture, used as a real authoritative upstream.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -12,39 +12,36 @@ use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 
-/// Knot DNS. Unless a test says otherwise it has two zones: `ilude.com`, and
-/// `signed.test`, which it signs.
+/// A running Knot DNS server. By default it serves the unsigned zone `ilude.com` and the signed
+/// zone `signed.test`.
 #[derive(Debug)]
 pub(super) struct Knot {
-    /// The process.
     process: TestProcess,
-    /// Where it answers.
     addr: SocketAddr,
 }
 
-/// A zone to serve.
+/// A zone for Knot to serve.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KnotZone<'a> {
-    /// Its apex, without the last dot; empty for the root.
+    /// The apex without the trailing dot; empty for the root.
     pub(super) apex: &'a str,
-    /// Its records, in master file form.
+    /// The records, in master file format.
     pub(super) records: &'a str,
-    /// Whether it is signed, and how.
     pub(super) signing: SigningMode,
 }
 
-/// How a zone is signed.
+/// The DNSSEC signing mode of a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SigningMode {
-    /// It is not.
+    /// Unsigned.
     None,
-    /// Denials name names (RFC 4034).
+    /// Signed, with NSEC records (RFC 4034).
     Nsec,
-    /// Denials name hashes (RFC 5155).
+    /// Signed, with NSEC3 records (RFC 5155).
     Nsec3,
 }
 
-/// The configuration before the zones; `PORT` stands for the port.
+/// The part of `knot.conf` that precedes the zone list. `PORT` is a placeholder.
 const CONFIGURATION: &str = "\
 server:
     rundir: run
@@ -70,7 +67,7 @@ policy:
 zone:
 ";
 
-/// `ilude.com`: ordinary types, chains, and types of nobody.
+/// The zone file of `ilude.com`, with common types, CNAME chains and unknown types.
 const PLAIN: &str = "\
 $TTL 300
 @       SOA  ns hostmaster 1 3600 600 86400 60
@@ -98,7 +95,7 @@ sub     NS   ns.sub
 ns.sub  A    203.0.113.53
 ";
 
-/// `signed.test`.
+/// The zone file of `signed.test`.
 const SIGNED: &str = "\
 $TTL 300
 @    SOA  ns hostmaster 1 3600 600 86400 60
@@ -108,11 +105,8 @@ www  A    203.0.113.82
 web  CNAME www
 ";
 
-// === impl Knot ===
-
 impl Knot {
-    /// Starts it with `ilude.com` and `signed.test`, and waits until it
-    /// answers.
+    /// Starts Knot with `ilude.com` and `signed.test`, and waits until both are loaded.
     pub(super) fn start() -> anyhow::Result<Self> {
         let plain = format!("{PLAIN}{}", large_text());
         Self::serving(&[
@@ -129,7 +123,7 @@ impl Knot {
         ])
     }
 
-    /// Starts it with zones and waits until it answers.
+    /// Starts Knot with `zones` and waits until they are loaded.
     pub(super) fn serving(zones: &[KnotZone<'_>]) -> anyhow::Result<Self> {
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
         let mut configuration = CONFIGURATION.replace("PORT", &addr.port().to_string());
@@ -151,7 +145,7 @@ impl Knot {
         Ok(Self { process, addr })
     }
 
-    /// The key that a zone's keys are signed with, as a DNSKEY record.
+    /// Returns the key-signing key of a zone as a DNSKEY record.
     pub(super) fn key(&self, apex: &str) -> anyhow::Result<String> {
         let key = || {
             let keymgr = Command::new("keymgr")
@@ -166,26 +160,22 @@ impl Knot {
         wait_for(key).with_context(|| format!("keymgr shows no key of {apex}"))
     }
 
-    /// Where it answers.
     pub(super) fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// Sends it a signal.
     pub(super) fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         self.process.signal(signal)
     }
 
-    /// Where its files are.
+    /// Returns Knot's working directory.
     pub(super) fn directory(&self) -> &Path {
         self.process.directory()
     }
 }
 
-// === impl Zone ===
-
 impl KnotZone<'_> {
-    /// Its part of the configuration.
+    /// Returns the zone's entry in `knot.conf`.
     fn configuration(&self, file: &str) -> String {
         let signing = match self.signing {
             SigningMode::None => "",
@@ -196,7 +186,7 @@ impl KnotZone<'_> {
     }
 }
 
-/// A TXT record set of 4,000 octets: more than a datagram takes.
+/// Returns a zone file line with a 4,000-byte TXT record, which is too large for UDP.
 fn large_text() -> String {
     let strings: Vec<String> = ('a'..='t')
         .map(|c| format!("\"{}\"", c.to_string().repeat(200)))

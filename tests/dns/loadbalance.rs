@@ -1,4 +1,4 @@
-//! `loadbalance`: which address comes first.
+//! Tests of the address order that `loadbalance` produces.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
-/// An upstream with four addresses for every name.
+/// Starts an upstream that returns four addresses for every name.
 fn upstream() -> anyhow::Result<ScriptedUpstream> {
     ScriptedUpstream::start(|query| {
         let reply = ReplyBuilder::to(query);
@@ -29,8 +29,8 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
     })
 }
 
-/// A server with `loadbalance` as given, with and without a cache, and with
-/// the same four addresses as local ones.
+/// Starts three servers with the given `loadbalance` directive: one forwards, one also caches, and
+/// one serves the same four addresses locally.
 fn servers(
     upstream: &ScriptedUpstream,
     loadbalance: &str,
@@ -49,7 +49,7 @@ fn servers(
     ])
 }
 
-/// How often each address is first in a hundred answers.
+/// Sends `count` queries and counts how often each address comes first.
 fn first(client: DnsClient, count: usize) -> anyhow::Result<BTreeMap<IpAddr, usize>> {
     let mut first = BTreeMap::new();
     for _ in 0..count {
@@ -116,7 +116,7 @@ fn a_heavy_address_is_mostly_first() -> anyhow::Result<()> {
             .get(&"192.0.2.2".parse::<IpAddr>()?)
             .copied()
             .unwrap_or_default();
-        // 255 of 258: fewer than 30 of 40 do not happen.
+        // With a weight of 255 in 258, fewer than 30 of 40 is practically impossible.
         assert!(heavy >= 30, "{what}: {found:?}");
     }
     Ok(())

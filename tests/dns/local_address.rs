@@ -1,5 +1,5 @@
-//! A host with several addresses: the response comes from the one that was
-//! asked (RFC 5625 §5).
+//! Tests that on a multihomed host the response comes from the address that was queried (RFC 5625
+//! §5).
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use super::answer::ips;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// A server on all addresses that knows local.test and forwards the rest.
+/// Starts a server on all addresses that answers `local.test` itself and forwards other names.
 fn server(upstream: &ScriptedUpstream) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         ".:PORT {{\n log\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n cache\n}}\n",
@@ -25,7 +25,8 @@ fn server(upstream: &ScriptedUpstream) -> anyhow::Result<DnsServer> {
     DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
-/// Who answers a client that listens to everybody.
+/// Sends a query from an unconnected socket bound to `client`, and returns the source address of
+/// the response.
 fn response_source(client: &str, server: SocketAddr, name: &str) -> anyhow::Result<SocketAddr> {
     let socket = UdpSocket::bind(SocketAddr::new(client.parse::<IpAddr>()?, 0))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -38,7 +39,7 @@ fn response_source(client: &str, server: SocketAddr, name: &str) -> anyhow::Resu
 fn response_comes_from_the_queried_address() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let server = server(&upstream)?;
-    // At once, from an upstream, from the cache.
+    // A local answer, a forwarded one and a cached one.
     for name in ["local.test", "a.outside", "a.outside"] {
         for (client, ip) in [
             ("127.0.0.1", "127.0.0.1"),

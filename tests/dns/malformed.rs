@@ -1,8 +1,8 @@
-//! Messages that are no queries, and queries that are not for us.
+//! Tests of malformed messages and unsupported queries.
 //!
-//! A response, or what is too short to have an id, is never answered: an
-//! answer to an answer is a loop (CVE-2024-2169). Everything else is owed an
-//! answer (RFC 8906 §3), were it a header alone.
+//! Responses, and messages shorter than a header, are never answered, because answering a response
+//! can cause a loop (CVE-2024-2169). Every other message must be answered (RFC 8906 §3), if only
+//! with a header.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::answer::types;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// One known name, and no upstream.
+/// A Corefile with one hosts file and no upstream.
 const COREFILE: &str = "\
 .:PORT {
     bind 127.0.0.1
@@ -28,20 +28,18 @@ const COREFILE: &str = "\
 }
 ";
 
-/// The known name.
 const HOSTS: &str = "192.0.2.1 a.test\n";
 
-/// Header of a query with id 0x1234 and RD: second 16 bits and counts to
-/// follow.
+/// The message ID of all test queries.
 const ID: [u8; 2] = [0x12, 0x34];
 
 /// The question `a.test A IN`.
 const QUESTION: &[u8] = b"\x01a\x04test\0\0\x01\0\x01";
 
-/// An OPT of version 0.
+/// An OPT record for EDNS version 0.
 const OPT: &[u8] = b"\0\0\x29\x04\xd0\0\0\0\0\0\0";
 
-/// A message: flags, counts, and what follows the header.
+/// Builds a message from its flags, its section counts and the bytes that follow the header.
 fn message(flags: u16, counts: [u8; 4], parts: &[&[u8]]) -> Vec<u8> {
     let mut out = ID.to_vec();
     out.extend_from_slice(&flags.to_be_bytes());
@@ -50,12 +48,12 @@ fn message(flags: u16, counts: [u8; 4], parts: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// A query as it should be.
+/// Returns a well-formed query.
 fn valid_query() -> Vec<u8> {
     message(0x0100, [1, 0, 0, 0], &[QUESTION])
 }
 
-/// What is never answered.
+/// Returns messages that must not be answered.
 fn ignored() -> Vec<Vec<u8>> {
     let mut all: Vec<Vec<u8>> = (0..12)
         .map(|length| valid_query()[..length].to_vec())
@@ -68,7 +66,8 @@ fn ignored() -> Vec<Vec<u8>> {
     all
 }
 
-/// What is answered with a header: flags and rcode of the answer.
+/// Returns messages that must be answered with only a header, each with a label and the expected
+/// flags and rcode.
 fn header_only() -> Vec<(&'static str, Vec<u8>, u16)> {
     let name = |octets: &'static [u8]| message(0x0100, [1, 0, 0, 0], &[octets, b"\0\x01\0\x01"]);
     let mut cut = message(0x0100, [1, 0, 0, 1], &[QUESTION, OPT]);
@@ -161,7 +160,7 @@ fn responses_and_fragments_are_not_answered_over_udp() -> anyhow::Result<()> {
         socket.connect(server.addr())?;
         socket.set_read_timeout(Some(Duration::from_secs(5)))?;
         socket.send(&message)?;
-        // From one client, queries are answered in order.
+        // Queries from one client are answered in order.
         socket.send(&[&[0x56, 0x78], &valid_query()[2..]].concat())?;
         let mut buffer = [0; 512];
         socket.recv(&mut buffer)?;
@@ -205,7 +204,7 @@ fn extra_records_in_a_query_are_ignored() -> anyhow::Result<()> {
     let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     // a.test A IN 0 192.0.2.9, by a pointer to the question.
     let record = b"\xc0\x0c\0\x01\0\x01\0\0\0\0\0\x04\xc0\0\x02\x09";
-    // A TSIG as others write it: owner k, type 250, class ANY, three octets.
+    // A dummy TSIG record: owner k, type 250, class ANY, three bytes of data.
     let tsig = b"\x01k\0\0\xfa\0\xff\0\0\0\0\0\x03abc";
     for client in server.both() {
         for (what, message) in [
@@ -241,7 +240,7 @@ fn extra_records_in_a_query_are_ignored() -> anyhow::Result<()> {
 #[test]
 fn flags_are_echoed_or_cleared_as_they_should_be() -> anyhow::Result<()> {
     let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
-    // RD and CD come back, AA is ours; TC, RA, Z, AD and the code do not.
+    // RD and CD are echoed and AA is set by the server. TC, RA, Z, AD and the rcode are cleared.
     for (sent, expected) in [
         (0x0000, 0x8400),
         (0x0100, 0x8500),
@@ -331,7 +330,7 @@ fn randomly_corrupted_queries_do_not_crash_the_server() -> anyhow::Result<()> {
     let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(server.addr())?;
-    // Multiplicative congruential numbers: the same nonsense every time.
+    // A linear congruential generator with a fixed seed keeps the test reproducible.
     let mut seed = 0x2545_f491_4f6c_dd1d_u64;
     let mut random = move |below: usize| {
         seed = seed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
@@ -365,7 +364,6 @@ fn randomly_corrupted_queries_do_not_crash_the_server() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether a client asks over TCP.
 fn client_is_tcp(client: &portolan_testkit::client::DnsClient) -> bool {
     format!("{client:?}").contains("Tcp")
 }

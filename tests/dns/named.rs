@@ -1,4 +1,4 @@
-//! A real resolver that is not Unbound: BIND, in front of Knot DNS.
+//! A BIND fixture, used as a second real resolver in front of Knot DNS.
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -9,18 +9,16 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 
-/// BIND's named, over UDP and TCP.
+/// A running BIND `named` that serves UDP and TCP.
 #[derive(Debug)]
 pub(super) struct BindResolver {
-    /// The process.
     _process: TestProcess,
-    /// Where it answers.
     addr: SocketAddr,
 }
 
-/// The configuration before the keys; capitals stand for ports. What is said
-/// besides the answer would depend on what was asked before, and so would
-/// denials made from those of other names.
+/// The part of `named.conf` that precedes the trust anchors; `PORT` and `BEHIND` are port
+/// placeholders. Additional records and synthesized denials are disabled because they would depend
+/// on earlier queries.
 const CONFIGURATION: &str = "\
 options {
     directory \".\";
@@ -39,11 +37,9 @@ options {
 controls { };
 ";
 
-// === impl Named ===
-
 impl BindResolver {
-    /// Starts one that asks a server behind it and verifies what has to be
-    /// signed by keys, given as DNSKEY records.
+    /// Starts a resolver that forwards to `behind` and validates with `keys`, which are DNSKEY
+    /// records.
     pub(super) fn validating(behind: SocketAddr, keys: &[String]) -> anyhow::Result<Self> {
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
         let mut configuration = CONFIGURATION
@@ -67,13 +63,12 @@ impl BindResolver {
         })
     }
 
-    /// Where it answers.
     pub(super) fn addr(&self) -> SocketAddr {
         self.addr
     }
 }
 
-/// A DNSKEY record as a trust anchor.
+/// Converts a DNSKEY record to BIND's trust anchor syntax.
 fn anchor(key: &str) -> anyhow::Result<String> {
     let (owner, data) = key.split_once(" DNSKEY ").context("no DNSKEY record")?;
     let owner = owner.split_whitespace().next().unwrap_or_default();

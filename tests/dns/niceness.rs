@@ -1,4 +1,4 @@
-//! Who yields to whom, where threads share a core.
+//! Tests of thread scheduling priorities.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use super::server::DnsServer;
 
 #[test]
 fn query_threads_have_priority_over_source_threads() -> anyhow::Result<()> {
-    // A file is read in a thread that one of those starts that yield.
+    // The hosts file is read by a thread that a low-priority thread spawns.
     let corefile = ".:PORT {\n hosts hosts {\n fallthrough\n }\n forward . 127.0.0.1:9\n}\n";
     let server = DnsServer::with_hosts(corefile, "192.0.2.1 local.test\n")?;
     let seen = wait_for(|| {
@@ -27,7 +27,7 @@ fn query_threads_have_priority_over_source_threads() -> anyhow::Result<()> {
     let [own] = own.as_slice() else {
         bail!("{seen:?}");
     };
-    // What tells of changes of files is as nice as the thread that starts it.
+    // The file watcher inherits the nice value of the thread that starts it.
     for (name, niceness) in seen.iter().filter(|(name, _)| *name != "file-watcher") {
         let expected = if name == "control" { own + 10 } else { *own };
         ensure!(niceness.iter().all(|it| *it == expected), "{seen:?}");
@@ -35,7 +35,7 @@ fn query_threads_have_priority_over_source_threads() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// How nice the threads of a process are, by name.
+/// Returns the nice values of a process's threads, by thread name.
 fn threads(pid: u32) -> anyhow::Result<BTreeMap<String, Vec<i32>>> {
     let mut seen: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
@@ -47,9 +47,9 @@ fn threads(pid: u32) -> anyhow::Result<BTreeMap<String, Vec<i32>>> {
     Ok(seen)
 }
 
-/// The nice value in a line of `/proc/PID/stat` (proc(5), field 19).
+/// Parses the nice value from `/proc/PID/stat` (proc(5), field 19).
 fn niceness(stat: &str) -> anyhow::Result<i32> {
-    // The name of a thread may hold anything.
+    // A thread name may contain spaces and parentheses.
     let (_, rest) = stat.rsplit_once(") ").context("no name")?;
     let field = rest.split(' ').nth(16).context("no such field")?;
     Ok(field.parse()?)

@@ -1,4 +1,4 @@
-//! What comes before and after the stages that know names.
+//! Tests of the directives that run before and after name lookup.
 
 use std::net::Ipv6Addr;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
-/// An upstream that has an address for every name: the length of its first label.
+/// Starts an upstream that answers every name with 192.0.2.N, where N is the length of the first
+/// label.
 fn upstream() -> anyhow::Result<ScriptedUpstream> {
     ScriptedUpstream::start(|query| {
         let length = query.question.first().copied().unwrap_or_default();
@@ -27,7 +28,7 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
     })
 }
 
-/// A server with directives, a cache and an upstream.
+/// Starts a server with `directives`, one local name, a cache and an upstream.
 fn server(upstream: &ScriptedUpstream, directives: &str) -> anyhow::Result<DnsServer> {
     let hosts = "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }";
     let forward = format!("forward . {}\n cache", upstream.addr());
@@ -39,7 +40,7 @@ fn server(upstream: &ScriptedUpstream, directives: &str) -> anyhow::Result<DnsSe
 fn acl_refuses_both_local_and_forwarded_names() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let acl = "acl {\n allow type AAAA\n block net 127.0.0.0/8\n }";
-    // The first server fills no cache for the second: both refuse.
+    // The result must be the same with and without `log`.
     for log in ["", "log"] {
         let server = server(&upstream, &format!("{acl}\n {log}"))?;
         for client in server.both() {
@@ -302,7 +303,8 @@ fn dns64_does_not_bypass_acl() -> anyhow::Result<()> {
 
 #[test]
 fn names_without_ipv6_get_translated_addresses() -> anyhow::Result<()> {
-    // It has IPv4 addresses for all names, IPv6 ones for `both`, and nothing for `gone`.
+    // The upstream has IPv4 addresses for all names and an IPv6 address for `both`. `gone` does not
+    // exist.
     let upstream = ScriptedUpstream::start(|query| {
         let is = |label: &[u8]| query.question.starts_with(label);
         match query.qtype {
@@ -388,8 +390,7 @@ fn erratic_answers_late_or_never() -> anyhow::Result<()> {
     let erratic = "erratic {\n drop 3\n delay 2 400ms\n }";
     let server = DnsServer::launch(portolan, &format!(".:PORT {{\n {erratic}\n}}\n"))?;
     let client = server.udp().timeout(Duration::from_secs(2));
-    // Of what is counted from 0, the first and the fourth have no answer, and every other one
-    // is late.
+    // The first and fourth queries are dropped, and every second query is delayed.
     for expected in [None, Some(false), Some(true), None, Some(true), Some(false)] {
         let start = clock();
         let response = client.query("abc.test", RecordType::A).ok();
@@ -409,7 +410,7 @@ fn clients_get_the_addresses_of_their_own_network() -> anyhow::Result<()> {
     let forward = format!("forward . {}", upstream.addr());
     let hosts = "hosts none {\n 127.0.0.9 nas.test\n 10.8.0.9 nas.test\n 10.8.0.1 vpn.test\n \
                  10.9.0.1 vpn.test\n localise_queries\n fallthrough\n }";
-    // With a log every query takes the long way, and a zone has the names of hosts in it.
+    // `log` forces the general path, and `zone` merges the hosts entries into a zone.
     for more in ["", "log", "zone test"] {
         let corefile = format!(".:PORT {{\n {hosts}\n {forward}\n {more}\n}}\n");
         let server = DnsServer::launch(portolan, &corefile)?;

@@ -1,4 +1,4 @@
-//! What stays in memory after the start.
+//! Tests of resident memory after startup.
 
 use anyhow::Context as _;
 use hickory_proto::rr::RecordType;

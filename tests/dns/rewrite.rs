@@ -1,4 +1,4 @@
-//! `rewrite` where it reaches upstreams: names that aliases point to, and EDNS options.
+//! Tests of `rewrite` rules that involve upstreams: CNAME targets and EDNS options.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
@@ -14,8 +14,8 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
-/// An upstream where `cdn.test` and `shop.test` are aliases of names below `old.test`, and
-/// any other name has an address: the length of its first label.
+/// Starts an upstream on which `cdn.test` and `shop.test` are aliases of names below `old.test`.
+/// Other names resolve to 192.0.2.N, where N is the length of the first label.
 fn upstream() -> anyhow::Result<ScriptedUpstream> {
     let alias = |name: &str| -> anyhow::Result<Name> { Ok(name.parse()?) };
     let (edge, till) = (alias("edge.old.test")?, alias("till.old.test")?);
@@ -35,7 +35,7 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
     })
 }
 
-/// A server with rules, a name of its own, a cache and an upstream.
+/// Starts a server with `rules`, one local name, a template, a cache and an upstream.
 fn server(upstream: &ScriptedUpstream, rules: &str) -> anyhow::Result<DnsServer> {
     let hosts = "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }";
     let template =

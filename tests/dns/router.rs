@@ -1,4 +1,4 @@
-//! A real dnsmasq in front, as the home router that asks the server.
+//! Tests with a real dnsmasq in the role of a home router that forwards to the server.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -25,7 +25,7 @@ use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::support::needs;
 
-/// The ways in which routers are set up.
+/// Extra dnsmasq arguments for common router setups.
 const VARIANTS: [&[&str]; 4] = [
     &[],
     &["--all-servers"],
@@ -33,22 +33,19 @@ const VARIANTS: [&[&str]; 4] = [
     &["--all-servers", "--cache-size=0"],
 ];
 
-/// Where containers are.
+/// The address that container names resolve to.
 const HOST: &str = "192.168.16.61";
 
-/// A router that asks `inner` for ilude.com and `outer` for all else.
+/// A dnsmasq process that acts as a home router.
 #[derive(Debug)]
 pub(crate) struct DnsmasqRouter {
-    /// dnsmasq.
     process: TestProcess,
-    /// Where it answers.
     addr: SocketAddr,
 }
 
-// === impl Router ===
-
 impl DnsmasqRouter {
-    /// Starts it and waits until it answers.
+    /// Starts dnsmasq, forwarding `ilude.com` to `inner` and everything else to `outer`, and waits
+    /// until it answers.
     pub(crate) fn start(
         inner: SocketAddr,
         outer: SocketAddr,
@@ -86,28 +83,26 @@ impl DnsmasqRouter {
         Ok(router)
     }
 
-    /// Where it answers.
     pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// Everything it wrote.
+    /// Returns the output of dnsmasq so far.
     pub(crate) fn output(&self) -> String {
         self.process.lines().join("\n")
     }
 
-    /// Asks over UDP.
     fn udp(&self) -> DnsClient {
         DnsClient::udp(self.addr)
     }
 
-    /// Asks over either.
+    /// Returns a UDP client and a TCP client.
     pub(super) fn both(&self) -> [DnsClient; 2] {
         [self.udp(), DnsClient::tcp(self.addr)]
     }
 }
 
-/// A server for containers, whatever else is asked being forwarded.
+/// Starts a server that answers container names and forwards other names.
 fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<DnsServer> {
     DnsServer::start(&format!(
         "\
@@ -128,7 +123,7 @@ fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<DnsServer
     ))
 }
 
-/// How many queries for a name and type the server has logged.
+/// Counts the logged queries for a name and type.
 fn logged_queries(server: &DnsServer, name: &str, qtype: &str) -> usize {
     let lines = server.process().lines();
     let about = format!("{qtype} IN {name}. ");
@@ -179,7 +174,7 @@ fn router_resolves_container_names_and_public_names() -> anyhow::Result<()> {
             let response = client.query("gone.ilude.com", RecordType::A)?;
             assert_eq!(rcode(&response), ResponseCode::NXDomain, "{further:?}");
         }
-        // A long answer: TC over UDP, all of it over TCP.
+        // A large answer is truncated over UDP and complete over TCP.
         let response = router.udp().query("large.ilude.com", RecordType::TXT)?;
         assert!(response.metadata.truncation);
         let response = DnsClient::tcp(router.addr).query("large.ilude.com", RecordType::TXT)?;
@@ -252,7 +247,7 @@ fn all_queries_succeed_during_container_churn() -> anyhow::Result<()> {
         await_name(&server, "s4.ilude.com", true);
         let router = DnsmasqRouter::start(server.addr(), upstream.addr(), further)?;
         for round in 0..200 {
-            // One that restarts keeps its name; others come and go.
+            // A restarting container keeps its name while others are created and destroyed.
             control.restart("s0");
             let passing = format!("p{}", round % 7);
             match round % 2 {

@@ -1,4 +1,4 @@
-//! Which server block answers.
+//! Tests of how queries are routed to server blocks.
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
@@ -9,7 +9,7 @@ use super::answer::ips;
 use super::answer::rcode;
 use super::server::DnsServer;
 
-/// A block that knows one name of its zone.
+/// Returns a server block for `key` that resolves only `name`, to 192.0.2.`last`.
 fn block_with_host(key: &str, name: &str, last: u8) -> String {
     format!(
         "{key}:PORT {{\n hosts none {{\n 192.0.2.{last} {name}\n unknown_action nxdomain\n }}\n}}\n"
@@ -23,7 +23,7 @@ fn the_closest_zone_answers() -> anyhow::Result<()> {
         block_with_host("example.org", "www.b.example.org", 2),
         block_with_host("b.example.org", "www.b.example.org", 3),
     ];
-    // In any order in the file.
+    // The order of the blocks must not matter.
     for order in [[0, 1, 2], [2, 1, 0], [1, 0, 2]] {
         let server = DnsServer::start(&order.map(|index| blocks[index].clone()).concat())?;
         for client in server.both() {
@@ -109,7 +109,7 @@ fn unhandled_fallthrough_fails_and_is_logged() -> anyhow::Result<()> {
 
 #[test]
 fn ds_goes_to_the_parent() -> anyhow::Result<()> {
-    // The parent denies, the child says NODATA, the root refuses.
+    // The parent returns NXDOMAIN, the child returns NODATA, and the root refuses.
     let server = DnsServer::start(
         "\
 .:PORT {

@@ -27,7 +27,7 @@ const BATCH: usize = 50;
 /// A limit at which no allowance is regained while a test runs.
 const FIVE_AT_ONCE: &str = "responses-per-second 5\nwindow 3600";
 
-/// What became of some queries.
+/// The numbers of complete and truncated responses to a series of queries.
 #[derive(Debug, Default)]
 struct ResponseCounts {
     full: usize,

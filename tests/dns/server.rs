@@ -1,4 +1,4 @@
-//! The server under test, and who asks it.
+//! The server under test and its DNS clients.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -13,36 +13,33 @@ use portolan_testkit::process::wait_for;
 
 use crate::support::portolan;
 
-/// A server that listens.
+/// A running Portolan process and its DNS address.
 #[derive(Debug)]
 pub(super) struct DnsServer {
-    /// The process.
     process: TestProcess,
-    /// Where it answers, on 127.0.0.1.
+    /// The DNS address, on 127.0.0.1.
     addr: SocketAddr,
 }
 
-/// What the server writes once it serves.
+/// Text that the server logs once it is serving.
 const SERVING: &str = "Portolan-";
 
-/// How often a port that was free a moment ago may be taken.
+/// The number of ports to try, since another process may bind a free port first.
 const ATTEMPTS: usize = 3;
 
-// === impl Server ===
-
 impl DnsServer {
-    /// Starts a server and waits until it serves. `PORT` in the Corefile
-    /// stands for its port.
+    /// Starts a server and waits until it is serving. `PORT` in the Corefile is replaced with a
+    /// free port.
     pub(super) fn start(corefile: &str) -> anyhow::Result<Self> {
         Self::launch(portolan, corefile)
     }
 
-    /// As [`Self::start`], with a hosts file named `hosts`.
+    /// Starts a server like [`Self::start`], with a hosts file named `hosts`.
     pub(super) fn with_hosts(corefile: &str, hosts: &str) -> anyhow::Result<Self> {
         Self::launch(|| portolan().file("hosts", hosts), corefile)
     }
 
-    /// As [`Self::start`], started as `launch` says.
+    /// Starts a server like [`Self::start`], from the command that `launch` builds.
     pub(super) fn launch(
         launch: impl Fn() -> ProcessBuilder,
         corefile: &str,
@@ -66,12 +63,11 @@ impl DnsServer {
         bail!("no port stays free")
     }
 
-    /// Where it answers.
     pub(super) fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// Its port at another address of this machine.
+    /// Returns the server's port combined with another local address.
     pub(super) fn at(&self, ip: &str) -> anyhow::Result<SocketAddr> {
         let ip = ip
             .parse()
@@ -79,32 +75,31 @@ impl DnsServer {
         Ok(SocketAddr::new(ip, self.addr.port()))
     }
 
-    /// Asks over UDP.
+    /// Returns a UDP client.
     pub(super) fn udp(&self) -> DnsClient {
         DnsClient::udp(self.addr)
     }
 
-    /// Asks over TCP.
+    /// Returns a TCP client.
     pub(super) fn tcp(&self) -> DnsClient {
         DnsClient::tcp(self.addr)
     }
 
-    /// Asks over either.
+    /// Returns a UDP client and a TCP client.
     pub(super) fn both(&self) -> [DnsClient; 2] {
         [self.udp(), self.tcp()]
     }
 
-    /// The process.
     pub(super) fn process(&self) -> &TestProcess {
         &self.process
     }
 
-    /// Everything it wrote.
+    /// Returns the server's output so far.
     pub(super) fn output(&self) -> String {
         self.process.lines().join("\n")
     }
 
-    /// Seconds of processor time that it used, its threads together.
+    /// Returns the CPU time that all threads of the server have used, in seconds.
     pub(super) fn cpu_seconds(&self) -> anyhow::Result<f64> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.process.pid()))?;
         // After the name in parentheses: state is field 3, utime 14, stime 15.
@@ -115,7 +110,7 @@ impl DnsServer {
             .take(2)
             .map(|field| field.parse::<f64>().unwrap_or_default())
             .sum();
-        // USER_HZ is 100 wherever Linux runs.
+        // `USER_HZ` is 100 on Linux.
         Ok(ticks / 100.0)
     }
 }

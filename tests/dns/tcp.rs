@@ -18,8 +18,8 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use super::upstream::after;
 
-/// A server that knows local.test and forwards the rest, over UDP, to an
-/// upstream that takes its time.
+/// Starts a server that answers `local.test` itself and forwards other names over UDP to an
+/// upstream that answers after `milliseconds`.
 fn start(milliseconds: u64) -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
     let upstream = ScriptedUpstream::start(move |query| {
         after(
@@ -46,13 +46,13 @@ fn start(milliseconds: u64) -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
     ))
 }
 
-/// A query for a local name, framed.
+/// Returns a length-prefixed query for `local.test`.
 fn framed(id: u16) -> anyhow::Result<Vec<u8>> {
     let message = Query::new("local.test", RecordType::A).id(id).encode()?;
     Ok([&u16::try_from(message.len())?.to_be_bytes(), &message[..]].concat())
 }
 
-/// Reads a response and gives its id.
+/// Reads a response, checks that it is NOERROR and returns its ID.
 fn read_id(stream: &mut TcpStream) -> anyhow::Result<u16> {
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
@@ -63,7 +63,7 @@ fn read_id(stream: &mut TcpStream) -> anyhow::Result<u16> {
     Ok(message.metadata.id)
 }
 
-/// A connection that gives up after a while.
+/// Opens a connection with a 5 s read timeout.
 fn connect(server: &DnsServer) -> anyhow::Result<TcpStream> {
     let stream = TcpStream::connect(server.addr())?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -86,7 +86,7 @@ fn forwarded_queries_do_not_block_local_answers() -> anyhow::Result<()> {
         .iter()
         .map(|response| response.queries[0].name.to_ascii())
         .collect();
-    // All local answers came before all that had to be asked for.
+    // All local answers arrive before any forwarded one.
     assert!(
         names[..50].iter().all(|name| name == "local.test."),
         "{names:?}"
@@ -100,7 +100,7 @@ fn forwarded_queries_do_not_block_local_answers() -> anyhow::Result<()> {
             .iter()
             .all(|response| rcode(response) == ResponseCode::NoError)
     );
-    // A slow upstream may be asked once more.
+    // Queries to a slow upstream may be retried.
     assert!(
         (50..=150).contains(&upstream.count()),
         "{}",
@@ -130,7 +130,7 @@ fn a_message_may_arrive_octet_by_octet() -> anyhow::Result<()> {
     let (server, _upstream) = start(0)?;
     let mut stream = connect(&server)?;
     let message = framed(7)?;
-    // The two octets of the length apart, then the rest one by one.
+    // Send one byte at a time, which also splits the length prefix.
     for octet in &message {
         stream.write_all(&[*octet])?;
         pause(Duration::from_millis(2));
@@ -195,7 +195,7 @@ fn client_disconnects_do_not_affect_other_clients() -> anyhow::Result<()> {
 fn the_longest_message_is_read() -> anyhow::Result<()> {
     let (server, _upstream) = start(0)?;
     let mut connection = server.tcp().connect()?;
-    // A query behind which there is much that nobody counts.
+    // A query padded with trailing bytes.
     let mut message = Query::new("local.test", RecordType::A).id(3).encode()?;
     message.resize(65_535, 0);
     connection.send(&message)?;

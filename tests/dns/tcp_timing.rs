@@ -1,4 +1,4 @@
-//! How long TCP connections are held, and what holding many does.
+//! Tests of TCP idle timeouts and of the effect of many open connections.
 
 use std::io::ErrorKind;
 use std::io::Read as _;
@@ -19,13 +19,12 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use super::upstream::after;
 
-/// A server that knows local.test and nothing else.
+/// A Corefile with one hosts file and no upstream.
 const COREFILE: &str = ".:PORT {\n hosts hosts {\n unknown_action nxdomain\n }\n}\n";
 
-/// The one name.
 const HOSTS: &str = "192.0.2.1 local.test\n";
 
-/// How long until the server closes a connection, 15 s at most.
+/// Waits up to 15 s for the server to close the connection, and returns the elapsed seconds.
 fn seconds_until_closed(stream: &mut TcpStream) -> anyhow::Result<f64> {
     let start = clock();
     stream.set_read_timeout(Some(Duration::from_secs(15)))?;
@@ -55,7 +54,7 @@ fn timing_half_a_message_is_waited_for_three_seconds() -> anyhow::Result<()> {
         stream.write_all(part)?;
         waiting.push(stream);
     }
-    // An octet now and then does not help.
+    // Trickling bytes does not extend the deadline.
     let mut stream = TcpStream::connect(server.addr())?;
     let start = clock();
     while stream.write_all(b"\x01").is_ok() {
@@ -72,7 +71,7 @@ fn timing_half_a_message_is_waited_for_three_seconds() -> anyhow::Result<()> {
 
 #[test]
 fn timing_an_answer_that_takes_long_reaches_its_connection() -> anyhow::Result<()> {
-    // Close to the time that all upstreams have together.
+    // The delay is close to the overall forwarding timeout.
     let upstream = ScriptedUpstream::start(|query| {
         after(2_500, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
     })?;
@@ -89,7 +88,7 @@ fn timing_an_answer_that_takes_long_reaches_its_connection() -> anyhow::Result<(
 
 #[test]
 fn timing_many_connections_of_one_client_do_not_slow_queries() -> anyhow::Result<()> {
-    // The connections, and what else there is.
+    // Enough for the connections and all other files.
     allow_open_files(1_500)?;
     let upstream = ScriptedUpstream::answering(0)?;
     let corefile = format!(
@@ -105,7 +104,7 @@ fn timing_many_connections_of_one_client_do_not_slow_queries() -> anyhow::Result
         }
         open.push(stream);
     }
-    // Half of the tries decide: the machine may be busy otherwise.
+    // Use the median, because the machine may be busy.
     let mut over_udp = Vec::new();
     let mut over_tcp = Vec::new();
     for round in 0..20 {
@@ -128,7 +127,7 @@ fn timing_many_connections_of_one_client_do_not_slow_queries() -> anyhow::Result
     assert!(over_udp[10] < Duration::from_millis(10), "{over_udp:?}");
     assert!(over_tcp[10] < Duration::from_millis(100), "{over_tcp:?}");
     assert!(over_tcp[19] < Duration::from_secs(1), "{over_tcp:?}");
-    // Twenty queries on one connection beside them.
+    // Pipelining on one more connection still works.
     let queries: Vec<Query> = (0..20)
         .map(|_| Query::new("local.test", RecordType::A))
         .collect();
@@ -149,7 +148,7 @@ fn timing_client_that_does_not_read_is_disconnected() -> anyhow::Result<()> {
     let framed = [&u16::try_from(message.len())?.to_be_bytes(), &message[..]].concat();
     let burst = framed.repeat(1000);
     let start = clock();
-    // Until the server hangs up; to a full pipe it may be said again.
+    // Write until the server closes the connection, retrying when the send buffer is full.
     loop {
         assert!(start.elapsed() < Duration::from_secs(12), "still connected");
         match stream.write(&burst) {

@@ -1,4 +1,4 @@
-//! `traefik-externals`: names from the rules of Traefik's files.
+//! Tests of `traefik-externals`, which serves names from the rules in Traefik's files.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -19,9 +19,9 @@ use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::support::portolan;
 
-/// The file that Joyride ships, but for ports and paths: `docker-cluster`
-/// does not let unknown names pass, and no engine is at its socket. The ports
-/// of `health` and `prometheus` are left out; `docker::image` has all of it.
+/// Joyride's default Corefile with other ports and paths. `docker-cluster` has no fallthrough, and
+/// its socket does not exist. `health` and `prometheus` are omitted; `docker::image` tests the
+/// complete file.
 const JOYRIDE: &str = "\
 .:PORT {
     hosts hosts {
@@ -44,16 +44,16 @@ const JOYRIDE: &str = "\
 }
 ";
 
-/// How soon a change has to be served, where nothing else runs.
+/// The deadline for serving a change on an idle machine.
 const STRICT_DEADLINE: Duration = Duration::from_secs(1);
 
-/// How soon it has to be served beside other tests.
+/// The deadline for serving a change while other tests are running.
 const RELAXED_DEADLINE: Duration = Duration::from_secs(10);
 
-/// How long silence has to last.
+/// The time to wait before concluding that a query was dropped.
 const SILENCE: Duration = Duration::from_millis(300);
 
-/// Where names point.
+/// The address that Traefik's names resolve to.
 const HOST_IP: &str = "192.0.2.10";
 
 #[test]
@@ -124,7 +124,7 @@ fn a_rewrite_is_served_within_a_second_timing() -> anyhow::Result<()> {
     let fixture =
         TraefikFixture::start(|| joyride().file("external-enabled/a.yml", &rule("first")))?;
     fixture.serves_soon("first")?;
-    // In place, by rename, and as a file that was not there.
+    // Change the file in place, then by rename, then add a new file.
     fs::write(fixture.file("a.yml"), rule("second"))?;
     fixture.serves_within(STRICT_DEADLINE, "second")?;
     ensure!(fixture.is_silent("first.example.org")?, "it is gone");
@@ -285,29 +285,25 @@ fn environment_variable_disables_the_source() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A server with Joyride's Corefile.
+/// A server that reads Traefik files, by default with Joyride's Corefile.
 struct TraefikFixture {
-    /// The server.
     server: DnsServer,
 }
 
-// === impl Site ===
-
 impl TraefikFixture {
-    /// Starts the server.
     fn start(launch: impl Fn() -> ProcessBuilder) -> anyhow::Result<Self> {
         Ok(Self {
             server: DnsServer::launch(launch, JOYRIDE)?,
         })
     }
 
-    /// A file of Traefik's.
+    /// Returns the path of a file in the watched directory.
     fn file(&self, name: &str) -> PathBuf {
         let directory = self.server.process().directory();
         directory.join("external-enabled").join(name)
     }
 
-    /// Makes sure that a name below `example.org` is served.
+    /// Checks that `label.example.org` is served now.
     fn serves(&self, label: &str) -> anyhow::Result<()> {
         let name = format!("{label}.example.org");
         let served = self.resolves(&name, RELAXED_DEADLINE)?;
@@ -315,12 +311,12 @@ impl TraefikFixture {
         Ok(())
     }
 
-    /// Makes sure that a name below `example.org` is served before long.
+    /// Waits until `label.example.org` is served, failing after `RELAXED_DEADLINE`.
     fn serves_soon(&self, label: &str) -> anyhow::Result<()> {
         self.serves_within(RELAXED_DEADLINE, label)
     }
 
-    /// Makes sure that a name below `example.org` is served in this time.
+    /// Waits until `label.example.org` is served, failing after `time`.
     fn serves_within(&self, time: Duration, label: &str) -> anyhow::Result<()> {
         let name = format!("{label}.example.org");
         let start = clock();
@@ -331,7 +327,7 @@ impl TraefikFixture {
         Ok(())
     }
 
-    /// Whether a name points to the host, if there is an answer in time.
+    /// Returns whether `name` resolves to `HOST_IP`. No response within `time` gives `false`.
     fn resolves(&self, name: &str, time: Duration) -> anyhow::Result<bool> {
         let query = Query::new(name, RecordType::A).encode()?;
         let client = self.server.udp().timeout(time);
@@ -342,7 +338,7 @@ impl TraefikFixture {
         Ok(addresses(&response) == ips(&[HOST_IP]))
     }
 
-    /// Whether nobody answers for a name.
+    /// Returns whether a query for `name` gets no response.
     fn is_silent(&self, name: &str) -> anyhow::Result<bool> {
         let query = Query::new(name, RecordType::A).encode()?;
         let client = self.server.udp().timeout(SILENCE);
@@ -350,14 +346,15 @@ impl TraefikFixture {
     }
 }
 
-/// The binary as Joyride's image starts it, with a directory of files.
+/// Returns a command that starts the server as Joyride's image does, with an empty Traefik
+/// directory.
 fn joyride() -> ProcessBuilder {
     portolan()
         .env("HOSTIP", HOST_IP)
         .file("external-enabled/none.txt", "")
 }
 
-/// A file with one router for a name below `example.org`.
+/// Returns a Traefik file with one router for `label.example.org`.
 fn rule(label: &str) -> String {
     format!("http:\n  routers:\n    r:\n      rule: Host(`{label}.example.org`)\n")
 }

@@ -1,4 +1,4 @@
-//! `transfer` and `tsig`: zones for secondaries.
+//! Tests of `transfer` and `tsig`, which serve zones to secondaries.
 
 mod containers;
 pub(crate) mod peer;
@@ -35,17 +35,17 @@ use peer::PeerKind;
 use peer::SECRET;
 use peer::free_address;
 
-/// What the zone file begins with.
+/// The SOA, NS and glue records that start each zone file.
 const ZONE_HEADER: &str =
     "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\n";
 
-/// A zone with a bit of everything.
+/// Records of many types.
 const ZONE: &str = "@ MX 10 mail\nmail A 192.0.2.25\n*.dev CNAME mail\n_sip._tcp SRV 0 5 5060 mail\n\
                     text TXT \"one\" \"two words\"\nsub NS ns.sub\nns.sub A 192.0.2.54\n\
                     old DNAME new\nsvc HTTPS 1 . alpn=h2 port=8443\nodd TYPE65280 \\# 3 abcdef\n";
 
-/// A server of `example.org` with these records, and a block of these lines. `METRICS`
-/// there stands for a port.
+/// Starts a server for `example.org` with `records` in its zone and `lines` in its block. Returns
+/// the server and its metrics port.
 fn serve(records: &str, lines: &str) -> anyhow::Result<(DnsServer, u16)> {
     let metrics = free_port();
     let corefile = format!(
@@ -56,14 +56,14 @@ fn serve(records: &str, lines: &str) -> anyhow::Result<(DnsServer, u16)> {
     Ok((server, metrics))
 }
 
-/// Puts other records in the place of those of a server.
+/// Atomically replaces the records in the server's zone file.
 fn replace(server: &DnsServer, records: &str) -> anyhow::Result<()> {
     let directory = server.process().directory();
     fs::write(directory.join(".aside"), format!("{ZONE_HEADER}{records}"))?;
     Ok(fs::rename(directory.join(".aside"), directory.join("db"))?)
 }
 
-/// A figure of a server: a family, and labels that its series have.
+/// Returns the sum of the series of a metric family that have all of `labels`.
 fn metric_sum(port: u16, family: &str, labels: &[&str]) -> anyhow::Result<f64> {
     let (_, text) = get(port, "/metrics")?;
     sum(&text, family, labels)
@@ -161,7 +161,7 @@ fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned() + &errors)
     };
     let right = format!("hmac-sha256:xfr:{SECRET}");
-    // The first version waits for what the secondary says that it has.
+    // The first transfer waits until the server has queried the secondary's serial.
     let whole = || ask(&["dig"], &right).ok();
     wait_for(|| whole().filter(|text| text.contains("XFR size"))).context("no transfer")?;
     let other_secret = format!("hmac-sha256:xfr:{}", SECRET.replace('6', "7"));
@@ -197,7 +197,7 @@ fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     }
     let (server, metrics) = serve(ZONE, "transfer {\n to 127.0.0.7\n }")?;
     let ask = |arguments: &[&str]| dig(server.addr(), arguments);
-    // The first version waits for what the secondary says that it has.
+    // The first transfer waits until the server has queried the secondary's serial.
     let whole = || ask(&["-b", "127.0.0.7", "example.org", "axfr"]).ok();
     wait_for(|| whole().filter(|text| text.contains("192.0.2.25"))).context("no transfer")?;
     for arguments in [
@@ -219,7 +219,7 @@ fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     assert_eq!(rcode(&response), ResponseCode::Refused);
     assert!(response.answers.is_empty() && response.authorities.is_empty());
     assert!(response.additionals.is_empty());
-    // Nor does who has not signed the question.
+    // An unsigned request is also refused when a key is required.
     let lines =
         format!("transfer {{\n to 127.0.0.1 key xfr\n }}\n tsig {{\n secret xfr {SECRET}\n }}");
     let (server, _) = serve(ZONE, &lines)?;
@@ -235,8 +235,8 @@ fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// How many records a server sends that is asked for a transfer, as long as it sends some
-/// and `most` have not come.
+/// Requests an AXFR and counts its records until at least `most` have arrived. Fails if the
+/// transfer ends early.
 fn count_records(server: &DnsServer, most: usize) -> anyhow::Result<usize> {
     let mut connection = server.tcp().timeout(Duration::from_secs(60)).connect()?;
     connection.send(&Query::new("example.org", RecordType::AXFR).encode()?)?;
@@ -256,7 +256,7 @@ fn silent_secondary_does_not_block_transfers() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
-    // It is asked for its serial, and never answers.
+    // This secondary never answers the query for its serial.
     let silent = UdpSocket::bind("127.0.0.1:0")?;
     let (server, _) = serve(
         ZONE,
@@ -274,7 +274,7 @@ fn timing_a_large_zone_is_whole_each_time_under_load() -> anyhow::Result<()> {
         text
     });
     let (server, _) = serve(&hosts, "transfer {\n to *\n }")?;
-    // With three records of the top, and the SOA once more.
+    // The hosts, the three header records and the closing SOA.
     let all = 40_004;
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! What a real upstream says arrives as it was said (RFC 5625, RFC 3597).
+//! Tests that the responses of a real upstream are relayed unchanged (RFC 5625, RFC 3597).
 
 use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
@@ -15,7 +15,7 @@ use super::server::DnsServer;
 use super::unbound::Unbound;
 use crate::support::needs;
 
-/// Names and types of the zones, and some that are not there.
+/// Existing and nonexistent names and types in Knot's zones.
 const QUESTIONS: &[(&str, RecordType)] = &[
     ("ilude.com", RecordType::SOA),
     ("ilude.com", RecordType::NS),
@@ -48,7 +48,7 @@ const QUESTIONS: &[(&str, RecordType)] = &[
     ("gone.signed.test", RecordType::DS),
 ];
 
-/// The sections and flags that have to be the same.
+/// Returns the rcode, flags and sections that forwarding must preserve.
 fn comparable_parts(message: &Message) -> (ResponseCode, [bool; 2], [Vec<Record>; 3]) {
     let flags = &message.metadata;
     (
@@ -62,7 +62,7 @@ fn comparable_parts(message: &Message) -> (ResponseCode, [bool; 2], [Vec<Record>
     )
 }
 
-/// The ways to ask a question.
+/// Returns queries for one question with different flags and EDNS settings.
 fn variants(name: &str, qtype: RecordType) -> [Query; 5] {
     let plain = Query::new(name, qtype);
     [
@@ -91,10 +91,10 @@ fn a_response_passes_unchanged() -> anyhow::Result<()> {
                     comparable_parts(&theirs),
                     "{query:?}"
                 );
-                // Knot does not echo CD, as it should (RFC 4035 §3.2.2).
+                // Knot does not echo CD, although it should (RFC 4035 §3.2.2).
                 let sent = query.encode()?[3] & 0x10 != 0;
                 assert_eq!(ours.metadata.checking_disabled, sent);
-                // Knot does not resolve; what it says with authority is as good.
+                // Knot does not recurse, but the server sets RA on its authoritative answers.
                 let authoritative = theirs.metadata.authoritative;
                 assert_eq!(ours.metadata.recursion_available, authoritative);
                 assert_eq!(ours.edns.is_some(), theirs.edns.is_some(), "{query:?}");
@@ -121,7 +121,7 @@ fn a_record_without_data_passes() -> anyhow::Result<()> {
     assert_eq!(direct.get(6..8), Some(&[0, 1][..]));
     for client in [server.both(), server.both()].into_iter().flatten() {
         let ours = client.exchange(&query)?.unwrap_or_default();
-        // From the counts on.
+        // Compare everything after the ID and flags.
         assert_eq!(ours.get(4..), direct.get(4..));
     }
     Ok(())
@@ -139,8 +139,7 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
     );
     let server = DnsServer::start(&corefile)?;
     let direct = DnsClient::tcp(knot.addr());
-    // The cache holds one TTL for all records of a message, so that messages
-    // of several differ in that.
+    // The cache stores one TTL per message, so ignore TTLs in the comparison.
     let without_ttls = |mut message: Message| {
         let sections = [
             &mut message.answers,

@@ -1,4 +1,4 @@
-//! Answers that are too long for a datagram.
+//! Tests of answers that are too large for a UDP datagram.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -15,7 +15,7 @@ use super::answer::ips;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 
-/// A hundred addresses of one name.
+/// Returns a hosts file with 100 IPv4 and 100 IPv6 addresses for one name.
 fn hosts() -> String {
     (1..=100).fold(String::new(), |mut text, last| {
         // Writing to a string does not fail.
@@ -24,7 +24,7 @@ fn hosts() -> String {
     })
 }
 
-/// The response in octets, read.
+/// Sends a UDP query and returns the response's size in bytes and the parsed response.
 fn exchange(server: &DnsServer, query: &Query) -> anyhow::Result<(usize, Message)> {
     let octets = server.udp().exchange(&query.encode()?)?.unwrap_or_default();
     Ok((octets.len(), Message::from_vec(&octets)?))
@@ -45,7 +45,7 @@ fn a_datagram_holds_whole_records_up_to_its_limit() -> anyhow::Result<()> {
         ] {
             let (length, response) = exchange(&server, &query)?;
             assert!(response.metadata.truncation, "{qtype} {limit}");
-            // Header and question are 27 octets. As many as fit, no more.
+            // Header and question take 27 bytes. The rest is filled with whole records.
             let fitting = (limit - 27 - opt) / record;
             assert_eq!(response.answers.len(), fitting, "{qtype} {limit}");
             assert_eq!(length, 27 + opt + fitting * record, "{qtype} {limit}");
@@ -71,7 +71,7 @@ fn truncated_answers_rotate_through_all_addresses() -> anyhow::Result<()> {
 
 #[test]
 fn forwarded_answer_is_truncated_to_each_clients_limit() -> anyhow::Result<()> {
-    // 60 addresses of 16 octets: more than 512, less than 1232.
+    // 60 records of 16 bytes each exceed 512 bytes but fit in 1232.
     let upstream = ScriptedUpstream::start(|query| {
         let reply = (1..=60).fold(ReplyBuilder::to(query), |reply, last| {
             reply.answer(Rtype::A, 300, &[192, 0, 2, last])
@@ -105,7 +105,7 @@ fn forwarded_answer_is_truncated_to_each_clients_limit() -> anyhow::Result<()> {
 
 #[test]
 fn cname_chain_is_compressed_to_fit_a_datagram() -> anyhow::Result<()> {
-    // Names are spelled out: 520 octets, or 190.
+    // The response is 520 bytes with uncompressed names, and 190 with compression.
     let zone = "region.content.production.company.example";
     let name = |index: u8| format!("edge{index}.{zone}").parse::<Name>();
     let names = (0..6).map(name).collect::<Result<Vec<_>, _>>()?;

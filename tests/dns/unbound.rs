@@ -1,4 +1,4 @@
-//! A real resolver that speaks every transport: Unbound, in front of Knot DNS.
+//! An Unbound fixture, used as a real resolver that supports UDP, TCP, TLS and HTTPS.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -15,27 +15,23 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::PemIdentity;
 
-/// Unbound, over UDP, TCP, TLS and HTTPS.
+/// A running Unbound resolver.
 #[derive(Debug)]
 pub(super) struct Unbound {
-    /// The process.
     process: TestProcess,
-    /// Its ports.
     ports: UnboundPorts,
 }
 
-/// Ports of one Unbound.
+/// The listening ports of an Unbound resolver.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct UnboundPorts {
-    /// For UDP and TCP.
+    /// The port for UDP and TCP.
     plain: u16,
-    /// For TLS.
     tls: u16,
-    /// For HTTPS.
     https: u16,
 }
 
-/// The configuration of every one; capitals stand for what differs.
+/// The template of `unbound.conf`. Words in capitals are placeholders.
 const CONFIGURATION: &str = "\
 server:
     directory: \".\"
@@ -61,7 +57,7 @@ forward-zone:
     forward-addr: BEHIND
 ";
 
-/// What one that speaks every transport has besides; capitals stand for ports.
+/// Additional settings for TLS and HTTPS. `TLS` and `HTTPS` are port placeholders.
 const ENCRYPTED: &str = "\
     interface: 127.0.0.1@TLS
     interface: 127.0.0.1@HTTPS
@@ -71,15 +67,13 @@ const ENCRYPTED: &str = "\
     tls-service-key: \"server.key\"
 ";
 
-// === impl Unbound ===
-
 impl Unbound {
-    /// Starts one that shows who it is and asks a server behind it.
+    /// Starts a resolver that presents the certificate `identity` and forwards to `behind`.
     pub(super) fn start(identity: &PemIdentity, behind: SocketAddr) -> anyhow::Result<Self> {
         Self::start_at(UnboundPorts::new(), identity, behind)
     }
 
-    /// Starts one on the ports of another.
+    /// Starts a resolver like `start`, on the given ports.
     pub(super) fn start_at(
         ports: UnboundPorts,
         identity: &PemIdentity,
@@ -95,13 +89,13 @@ impl Unbound {
         Self::run(launch, ports)
     }
 
-    /// Starts one that asks a server behind it and verifies what has to be
-    /// signed by keys, given as DNSKEY records. It speaks UDP and TCP only.
+    /// Starts a resolver that forwards to `behind` and validates with the trust anchors `keys`. It
+    /// serves only UDP and TCP.
     pub(super) fn validating(behind: SocketAddr, keys: &[String]) -> anyhow::Result<Self> {
         Self::validating_with(behind, keys, "")
     }
 
-    /// The same with further options of the server.
+    /// Starts a validating resolver with additional server `options`.
     pub(super) fn validating_with(
         behind: SocketAddr,
         keys: &[String],
@@ -117,7 +111,7 @@ impl Unbound {
         Self::run(launch(&configuration), ports)
     }
 
-    /// Waits until it has verified an address.
+    /// Waits until the resolver returns a validated answer for `name`.
     pub(super) fn await_secure(&self, name: &str) -> anyhow::Result<()> {
         let query = Query::new(name, RecordType::A).dnssec_ok(true);
         let client = DnsClient::udp(self.addr());
@@ -128,33 +122,29 @@ impl Unbound {
         wait_for(secure).with_context(|| self.process.lines().join("\n"))
     }
 
-    /// Runs it.
+    /// Starts the process and waits until it is serving.
     fn run(launch: ProcessBuilder, ports: UnboundPorts) -> anyhow::Result<Self> {
         let process = launch.start()?;
         process.wait_for_line("start of service")?;
         Ok(Self { process, ports })
     }
 
-    /// Sends it a signal.
     pub(super) fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         self.process.signal(signal)
     }
 
-    /// Its ports.
     pub(super) fn ports(&self) -> UnboundPorts {
         self.ports
     }
 
-    /// Where it answers over UDP and TCP.
+    /// Returns the address for UDP and TCP.
     pub(super) fn addr(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports.plain))
     }
 }
 
-// === impl Ports ===
-
 impl UnboundPorts {
-    /// Ports that are free.
+    /// Picks three free ports.
     fn new() -> Self {
         Self {
             plain: free_port(),
@@ -163,28 +153,28 @@ impl UnboundPorts {
         }
     }
 
-    /// The upstream over TLS; it has to be `name`.
+    /// Returns the `tls://` upstream address, with `name` as the expected server name.
     pub(super) fn tls_upstream(self, name: &str) -> String {
         format!("tls://127.0.0.1%{name}:{}", self.tls)
     }
 
-    /// The upstream over HTTPS; it has to be `name`.
+    /// Returns the `https://` upstream address, with `name` as the expected server name.
     pub(super) fn https_upstream(self, name: &str) -> String {
         format!("https://127.0.0.1%{name}:{}", self.https)
     }
 
-    /// A Corefile that forwards to it over TLS.
+    /// Returns a Corefile that forwards to this resolver over TLS.
     pub(super) fn over_tls(self, name: &str, authority: &Path) -> String {
         corefile(&self.tls_upstream(name), authority)
     }
 
-    /// A Corefile that forwards to it over HTTPS.
+    /// Returns a Corefile that forwards to this resolver over HTTPS.
     pub(super) fn over_https(self, name: &str, authority: &Path) -> String {
         corefile(&self.https_upstream(name), authority)
     }
 }
 
-/// How it is started.
+/// Returns the command that starts Unbound with `configuration`.
 fn launch(configuration: &str) -> ProcessBuilder {
     ProcessBuilder::new("/usr/sbin/unbound")
         .unconfined()
@@ -192,7 +182,7 @@ fn launch(configuration: &str) -> ProcessBuilder {
         .file("unbound.conf", configuration)
 }
 
-/// The configuration of one that listens at `port`.
+/// Fills in the configuration template.
 fn configuration(port: u16, behind: SocketAddr, modules: &str, further: &str) -> String {
     CONFIGURATION
         .replace("PORT", &port.to_string())
@@ -201,7 +191,8 @@ fn configuration(port: u16, behind: SocketAddr, modules: &str, further: &str) ->
         .replace("FURTHER", further)
 }
 
-/// A Corefile with encrypted upstreams.
+/// Returns a Corefile that forwards to encrypted `upstreams` and trusts the CA certificate in
+/// `authority`.
 pub(super) fn corefile(upstreams: &str, authority: &Path) -> String {
     format!(
         ".:PORT {{\n forward . {upstreams} {{\n  tls {}\n }}\n errors\n}}\n",

@@ -1,4 +1,4 @@
-//! What becomes of names that nobody knows.
+//! Tests of `unknown_action`, which decides the response for names that no source provides.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use super::upstream::ScriptedUpstream;
 
 const DOCKER: &str = "docker-cluster";
 
-/// The directives that have names of their own, with room for a property.
-/// No engine is at the socket: what is not known is not known.
+/// Directives that serve local names, each with a `PROPERTY` placeholder. The Docker socket does
+/// not exist, so there are no container names.
 const DIRECTIVES: [(&str, &str); 2] = [
     (
         "hosts",
@@ -28,13 +28,13 @@ const DIRECTIVES: [(&str, &str); 2] = [
     ),
 ];
 
-/// A server with one directive.
+/// Starts a server with one directive, substituting `property` for its placeholder.
 fn server(directive: &str, property: &str) -> anyhow::Result<DnsServer> {
     let directive = directive.replace("PROPERTY", property);
     DnsServer::with_hosts(&format!(".:PORT {{\n {directive}\n}}\n"), "")
 }
 
-/// Whether a client hears nothing about `name` while others are answered.
+/// Returns whether a query for `name` gets no response within 300 ms.
 fn is_silent(client: DnsClient, name: &str) -> anyhow::Result<bool> {
     let query = Query::new(name, RecordType::A).encode()?;
     let response = client
@@ -57,7 +57,8 @@ fn an_unknown_name_is_denied_refused_or_empty() -> anyhow::Result<()> {
                 for qtype in [RecordType::A, RecordType::AAAA, RecordType::TXT] {
                     let response = client.query("x.y.test", qtype)?;
                     assert_eq!(rcode(&response), expected, "{what} {action}");
-                    // The engine may come yet, and have the name.
+                    // The TTL is short because Docker may still become reachable and provide the
+                    // name.
                     let ttl = if what == DOCKER { 5 } else { 30 };
                     let negative = with_soa.then(|| ("x.y.test.".to_owned(), ttl, 30));
                     assert_eq!(soa(&response), negative, "{what} {action}");
@@ -78,11 +79,11 @@ fn unknown_action_drop_sends_no_response() -> anyhow::Result<()> {
             assert!(is_silent(client, "x.y.test")?, "{what}");
         }
     }
-    // What is known is answered all the same.
+    // Known names are still answered.
     let server = server(DIRECTIVES[0].1, "unknown_action drop")?;
     let response = server.udp().query("below.known.test", RecordType::A)?;
     assert_eq!(rcode(&response), ResponseCode::NoError);
-    // So Joyride has it where nothing is said.
+    // As in Joyride, `docker-cluster` drops by default.
     let server = self::server(DIRECTIVES[1].1, "")?;
     assert!(is_silent(server.udp(), "x.y.test")?);
     Ok(())
@@ -92,7 +93,7 @@ fn unknown_action_drop_sends_no_response() -> anyhow::Result<()> {
 fn dropped_queries_leave_the_connection_usable() -> anyhow::Result<()> {
     let server = server(DIRECTIVES[0].1, "unknown_action drop")?;
     let mut connection = server.tcp().connect()?;
-    // More than are answered at a time.
+    // Send more queries than one connection may have in flight.
     for _ in 0..300 {
         connection.send(&Query::new("x.test", RecordType::A).encode()?)?;
     }

@@ -1,4 +1,4 @@
-//! Upstreams under control, in the background.
+//! Scripted fake upstreams that run in the background.
 
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -11,26 +11,23 @@ use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::upstream::UpstreamAction;
 use tokio::runtime::Runtime;
 
-/// A fake upstream and what it runs on.
+/// A fake upstream with its own Tokio runtime, for use in synchronous tests.
 #[derive(Debug)]
 pub(crate) struct ScriptedUpstream {
-    /// The upstream; dropped first.
+    /// Declared first, so that it is dropped before the runtime.
     fake: FakeUpstream,
-    /// Its runtime.
     _runtime: Runtime,
 }
 
-// === impl Upstream ===
-
 impl ScriptedUpstream {
-    /// Starts one that does as `script` says.
+    /// Starts an upstream that handles each query with `script`.
     pub(crate) fn start(
         script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
         Self::run(FakeUpstream::start(script))
     }
 
-    /// Starts one at an address.
+    /// Starts a scripted upstream at `addr`.
     pub(crate) fn start_at(
         addr: SocketAddr,
         script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
@@ -38,8 +35,7 @@ impl ScriptedUpstream {
         Self::run(FakeUpstream::start_at(addr, script))
     }
 
-    /// Starts one that knows 192.0.2.1 for every name, with a TTL; other
-    /// types it does not have.
+    /// Starts an upstream that answers A queries with 192.0.2.1 and other types with NODATA.
     pub(crate) fn answering(ttl: u32) -> anyhow::Result<Self> {
         Self::start(move |query| match query.qtype {
             Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 1], ttl).send(),
@@ -47,12 +43,12 @@ impl ScriptedUpstream {
         })
     }
 
-    /// Starts one that never says anything.
+    /// Starts an upstream that never responds.
     pub(crate) fn silent() -> anyhow::Result<Self> {
         Self::start(|_| UpstreamAction::Drop)
     }
 
-    /// Runs it.
+    /// Creates a runtime and starts the upstream on it.
     fn run(starting: impl Future<Output = anyhow::Result<FakeUpstream>>) -> anyhow::Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -65,12 +61,12 @@ impl ScriptedUpstream {
         })
     }
 
-    /// How many queries came, health checks aside.
+    /// Returns the number of queries received, excluding health checks.
     pub(crate) fn count(&self) -> usize {
         self.fake.count_without_probes()
     }
 
-    /// The queries that came, health checks aside.
+    /// Returns the queries received, excluding health checks.
     pub(crate) fn received_queries(&self) -> Vec<ReceivedQuery> {
         self.fake
             .queries()
@@ -88,7 +84,7 @@ impl Deref for ScriptedUpstream {
     }
 }
 
-/// Does something some milliseconds later.
+/// Delays `action` by `milliseconds`.
 pub(crate) fn after(milliseconds: u64, action: UpstreamAction) -> UpstreamAction {
     UpstreamAction::After(Duration::from_millis(milliseconds), Box::new(action))
 }

@@ -1,4 +1,4 @@
-//! `whoami`: the client as the server sees it.
+//! Tests of `whoami`, which reports the client's address as the server sees it.
 
 use std::net::IpAddr;
 
@@ -11,8 +11,7 @@ use portolan_testkit::client::DnsClient;
 use super::answer::rcode;
 use super::server::DnsServer;
 
-/// The address, the owner of the SRV and its port, from the additional
-/// section.
+/// Extracts the client address, the SRV owner and the SRV port from the additional section.
 fn client_of(message: &Message) -> Option<(IpAddr, String, u16)> {
     let [address, service] = message.additionals.as_slice() else {
         return None;

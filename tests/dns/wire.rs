@@ -1,5 +1,5 @@
-//! What is on the wire when an upstream does not prove its name: nothing that
-//! says what was asked. The network is the test's own, and all of it is heard.
+//! Tests that no query name appears on the wire when an upstream's certificate is invalid. All
+//! traffic of a private network namespace is captured.
 
 use std::time::Duration;
 
@@ -27,11 +27,11 @@ use super::upstream::ScriptedUpstream;
 use crate::support::needs;
 use crate::support::needs_root;
 
-/// A label that nothing else has.
+/// A unique label to search for in captured packets.
 const SECRET: &str = "betelgeuse";
 
-/// Asks for it a few times; gives the packets that are not between client and
-/// server.
+/// Sends three queries that contain `SECRET`, and returns the captured packets other than those
+/// between client and server.
 fn upstream_packets(
     capture: &PacketCapture,
     server: &DnsServer,
@@ -48,7 +48,7 @@ fn upstream_packets(
         }
         assert!(start.elapsed() < Duration::from_secs(3));
     }
-    // Probes as well: they begin at once, and come every half second.
+    // Also capture health probes, which start at once and repeat every 500 ms.
     pause(Duration::from_millis(700));
     let all = capture.packets().split_off(before);
     Ok(all
@@ -106,7 +106,8 @@ fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result
             }
             assert_eq!(behind.count(), 0, "{what}");
         }
-        // Nor where the name is proved; and in the clear it would have been seen.
+        // Nothing leaks with a valid certificate either. Plain forwarding shows that the capture
+        // would detect a leak.
         let behind = ScriptedUpstream::answering(60)?;
         let unbound = Unbound::start(
             &trust.identity(NAME, CertificateValidity::Current)?,

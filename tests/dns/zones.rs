@@ -1,4 +1,5 @@
-//! `file`, `auto` and `root`: zones, and what they lead to.
+//! Tests of the `file`, `auto` and `root` directives, including CNAMEs and delegations that leave a
+//! zone.
 
 mod aliases;
 mod containers;
@@ -33,15 +34,16 @@ use super::upstream::ScriptedUpstream;
 use crate::observe::http::get;
 use crate::support::portolan;
 
-/// What the zone file begins with.
+/// The SOA, NS and glue records that start each zone file.
 const ZONE_HEADER: &str =
     "$TTL 300\n@ SOA ns admin 1 3600 600 86400 60\n@ NS ns\nns A 192.0.2.53\n";
 
-/// A zone with a bit of everything.
+/// Addresses, a wildcard, aliases and a delegation.
 const ZONE: &str = "www A 192.0.2.1\n*.dev A 192.0.2.2\nto CNAME www\nout CNAME abc.example.\n\
                     sub NS ns.sub\nns.sub A 192.0.2.54\n";
 
-/// An upstream that has an address for every name: the length of its first label.
+/// Starts an upstream that answers every name with 198.51.100.N, where N is the length of the first
+/// label.
 fn upstream() -> anyhow::Result<ScriptedUpstream> {
     ScriptedUpstream::start(|query| {
         let length = query.question.first().copied().unwrap_or_default();
@@ -51,13 +53,13 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
     })
 }
 
-/// A server with a file called `db`.
+/// Starts a server with a zone file named `db`.
 fn serve(db: &str, corefile: &str) -> anyhow::Result<DnsServer> {
     let db = format!("{ZONE_HEADER}{db}");
     DnsServer::launch(|| portolan().file("db", &db), corefile)
 }
 
-/// Puts a text in the place of a file of the server, as an editor does.
+/// Replaces a zone file of the server by renaming, as an editor does.
 fn replace(server: &DnsServer, name: &str, text: &str) -> anyhow::Result<()> {
     let directory = server.process().directory();
     let aside = directory.join(".aside");
@@ -65,7 +67,7 @@ fn replace(server: &DnsServer, name: &str, text: &str) -> anyhow::Result<()> {
     Ok(fs::rename(aside, directory.join(name))?)
 }
 
-/// Waits until a name has these addresses.
+/// Waits until `name` resolves to `expected`.
 fn await_addresses(server: &DnsServer, name: &str, expected: &[&str]) -> anyhow::Result<()> {
     let found = || server.udp().query(name, RecordType::A).ok();
     let found = || found().filter(|response| addresses(response) == ips(expected));
@@ -73,7 +75,7 @@ fn await_addresses(server: &DnsServer, name: &str, expected: &[&str]) -> anyhow:
     Ok(())
 }
 
-/// Code of a response, and its types by section.
+/// Formats a response as its rcode, its AA flag and the record types of each section.
 fn summarize(response: &Message) -> String {
     let mut output = format!("{:?}", rcode(response));
     if response.metadata.authoritative {
@@ -179,10 +181,10 @@ fn timing_a_changed_record_is_answered_with_a_higher_serial_within_a_second() ->
         }
     };
     let before = wait_for(serial).context("no SOA")?;
-    // A zone has one version a second at most, and the first one is new.
+    // A zone gets at most one version per second, and the first was just created.
     pause(Duration::from_secs(1));
     let changed = clock();
-    // The serial in the file stays.
+    // The serial in the file does not change.
     replace(&server, "db", "www A 192.0.2.2\n")?;
     await_addresses(&server, "www.lan.test", &["192.0.2.2"])?;
     wait_for(|| serial().filter(|now| *now > before)).context("the serial stays")?;
@@ -258,7 +260,7 @@ fn no_query_is_lost_while_the_zone_file_changes() -> anyhow::Result<()> {
                 replace(&server, "db", &format!("www A 192.0.2.{last}\n"))?;
                 await_addresses(&server, "www.lan.test", &[&format!("192.0.2.{last}")])?;
             }
-            // A mistake changes nothing, and is told once.
+            // A syntax error changes nothing and is logged once.
             let [before, after] = [35, 40].map(|lines| "www A 192.0.2.5\n".repeat(lines));
             replace(
                 &server,
@@ -279,7 +281,7 @@ fn no_query_is_lost_while_the_zone_file_changes() -> anyhow::Result<()> {
     assert_eq!(server.output().matches("keeping the last").count(), 1);
     let soa = server.udp().query("lan.test", RecordType::SOA)?;
     let soa = soa.answers.first().context("a SOA")?.data.to_string();
-    // The serial was 1 all the time.
+    // The serial has risen although the file's serial stayed 1.
     ensure!(soa.contains(" 4 3600 "), "{soa}");
     Ok(())
 }
@@ -329,7 +331,7 @@ fn a_directory_gains_and_loses_zones() -> anyhow::Result<()> {
 fn a_reload_keeps_zones_whose_directive_stays() -> anyhow::Result<()> {
     let corefile = "lan.test:PORT {\n file db\n}\n";
     let server = serve("www A 192.0.2.1\n", corefile)?;
-    // A start would end with this mistake.
+    // This error would be fatal at startup.
     replace(&server, "db", "www A\n")?;
     server.process().wait_for_line("keeping the last")?;
     let port = server.addr().port().to_string();
@@ -400,7 +402,7 @@ fn check_reports_errors_and_warnings_in_zone_files() -> anyhow::Result<()> {
 
 #[test]
 fn config_map_swap_is_followed_and_backup_files_are_ignored() -> anyhow::Result<()> {
-    // The pattern is found in the names of backups, too.
+    // The unanchored pattern also matches the names of backup files.
     let corefile = ".:PORT {\n auto {\n directory map (.*)\\.zone {1}\n }\n}\n";
     let zone = |last: u8| format!("{ZONE_HEADER}www A 192.0.2.{last}\n");
     let launch = || {
@@ -419,7 +421,7 @@ fn config_map_swap_is_followed_and_backup_files_are_ignored() -> anyhow::Result<
     fs::rename(map.join("..data_tmp"), map.join("..data"))?;
 
     await_addresses(&server, "www.a.test", &["192.0.2.2"])?;
-    // A file that comes later shows that the backup was looked at.
+    // Once a later file is served, the backup must have been scanned.
     fs::write(map.join("y.test.zone"), zone(4))?;
     await_addresses(&server, "www.y.test", &["192.0.2.4"])?;
     let backup = server.udp().query("www.x.test", RecordType::A)?;

@@ -1,4 +1,4 @@
-//! The address of the host, which may come late and change.
+//! Tests of detecting the host's address, which may be assigned late and may change.
 
 use std::fmt::Write as _;
 use std::net::IpAddr;
@@ -24,7 +24,7 @@ use crate::support::needs_root;
 use crate::support::portolan;
 use crate::support::skip;
 
-/// A server that finds out its address, and forwards to nobody.
+/// A Corefile without `host_ip`, whose upstream is a closed port.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -36,11 +36,11 @@ const COREFILE: &str = "\
 }
 ";
 
-/// How long names may point elsewhere.
+/// The longest time that names may keep an old address.
 const UPDATE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// A network without anything in it but a card that nobody answers on; nothing
-/// where that cannot be had, which is said.
+/// Creates a network namespace with one unconfigured interface. Returns `None`, after printing a
+/// notice, if that is not possible here.
 fn bare_host() -> anyhow::Result<Option<NetworkNamespace>> {
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(None);
@@ -56,7 +56,7 @@ fn bare_host() -> anyhow::Result<Option<NetworkNamespace>> {
     Ok(Some(host))
 }
 
-/// Gives the host these addresses and no others.
+/// Replaces the host's addresses and default routes.
 fn set_addresses(host: &NetworkNamespace, addresses: &[&str]) -> anyhow::Result<()> {
     let mut batch = String::from("addr flush dev eth0 scope global\n");
     for address in addresses {
@@ -114,7 +114,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
             start.elapsed()
         );
     }
-    // A VPN that takes the default route moves no name.
+    // A VPN that takes over the default route does not change the answer.
     let vpn = "link add tun0 type veth peer name far\nlink set far up\n\
                link set tun0 up\naddr add 10.8.0.2/24 dev tun0\n\
                route replace default dev tun0\n";
@@ -159,8 +159,8 @@ fn only_local_networks_may_recurse_and_refusals_are_logged_once() -> anyhow::Res
         ServerUnderTest::launch(portolan(), corefile)
     })?;
     set_addresses(&host, &["10.92.0.10/24", "2001:db8:1::10/64"])?;
-    // Neighbors and strangers live on the same host, which asks from their
-    // addresses; the upstream is nobody, so that whoever may ask hears SERVFAIL.
+    // Both the local and the remote client address are on this host. The upstream is a closed port,
+    // so permitted clients get SERVFAIL.
     for address in ["2001:db8:1::20/128", "2001:db8:9::20/128"] {
         host.run(
             &["ip", "addr", "add", address, "dev", "router", "nodad"],

@@ -1,4 +1,4 @@
-//! Many changes a second under many queries a second.
+//! Tests of frequent container changes under a high query load.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -22,7 +22,7 @@ use super::fake::container;
 use super::restart::points_to_host;
 use super::server::ServerUnderTest;
 
-/// Names stay for a moment; unknown names are denied.
+/// A Corefile with a short linger time and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -36,28 +36,27 @@ const COREFILE: &str = "\
 }
 ";
 
-/// How long names stay.
+/// The `linger` value in `COREFILE`.
 const LINGER: Duration = Duration::from_millis(300);
 
-/// How long it goes on.
+/// The duration of the load.
 const DURATION: Duration = Duration::from_secs(10);
 
-/// Time between two changes.
 const CHANGE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Changes to make.
 const CHANGES: u32 = 1_000;
 
-/// Queries a second.
+/// The query rate, in queries per second.
 const RATE: u32 = 2_000;
 
-/// How old an answer may be on a machine that does other things as well.
+/// The maximum age of an answer on a busy machine.
 const MAX_STALENESS: Duration = Duration::from_millis(500);
 
-/// How much memory it may cost, in KiB: buffers, but nothing for each change.
+/// The maximum growth of resident memory, in KiB. It allows for buffers, but not for a leak per
+/// change.
 const MAX_GROWTH_KIB: u64 = 4 * 1024;
 
-/// When the container of each generation of `swing.example.org` started.
+/// The start time of each successive container for `swing.example.org`.
 type GenerationStartTimes = Vec<Instant>;
 
 #[test]
@@ -108,8 +107,8 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes the changes, each by a container that comes or goes. Now and then one
-/// of the pair restarts as well, and `swing.example.org` moves on.
+/// Creates and destroys containers at a steady rate. Every ten changes, both `pair` containers
+/// restart and `swing.example.org` moves to a new container.
 fn churn(control: &EngineControl, generations: &mut GenerationStartTimes) {
     let start = clock();
     for change in 0..CHANGES {
@@ -130,7 +129,8 @@ fn churn(control: &EngineControl, generations: &mut GenerationStartTimes) {
     }
 }
 
-/// Starts a generation of `swing.example.org`, which is its address.
+/// Starts a container for `swing.example.org` whose address encodes `generation`, and returns the
+/// start time.
 fn swing(control: &EngineControl, generation: usize) -> Instant {
     let low = u32::try_from(generation).unwrap_or_default();
     let target = Ipv4Addr::from_bits(Ipv4Addr::new(10, 0, 0, 0).to_bits() + low);
@@ -141,7 +141,7 @@ fn swing(control: &EngineControl, generation: usize) -> Instant {
     started
 }
 
-/// Whether an answer is right on its own.
+/// Checks a single answer, without regard to earlier ones.
 fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
     let mut addresses = answer.addresses.clone();
     addresses.sort_unstable();
@@ -158,9 +158,8 @@ fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
     }
 }
 
-/// Checks that nobody who saw a generation of `swing.example.org` was shown an
-/// older state later, that no generation was skipped, and that none came back;
-/// gives how old the oldest answer was.
+/// Checks that the answers for `swing.example.org` never go back to an older generation or skip
+/// one. Returns the age of the stalest answer.
 fn check_order(
     report: &LoadReport,
     generations: &GenerationStartTimes,
@@ -199,8 +198,8 @@ fn check_order(
             "generation {newest} was there and {last} is the newest"
         );
         let since = |at: &Instant| sent_at.saturating_duration_since(*at);
-        // The next generation is missing, and the one after the first one
-        // should have outlived it.
+        // An answer is stale if it lacks a generation that has started, or contains one whose
+        // linger time has passed.
         let missing = generations.get(last + 1).map(since).unwrap_or_default();
         let outlived = generations.get(first + 1).map(since).unwrap_or_default();
         let outlived = outlived.saturating_sub(LINGER + CHANGE_INTERVAL);
@@ -213,7 +212,7 @@ fn check_order(
     Ok(staleness)
 }
 
-/// The generation that an address stands for.
+/// Decodes the generation number from an address.
 fn generation(address: &IpAddr) -> Option<usize> {
     let IpAddr::V4(address) = address else {
         return None;

@@ -1,11 +1,11 @@
-//! A Docker Engine of the test's own, which can be stopped and started.
+//! A private Docker Engine that a test can stop and start.
 //!
-//! It has no network, or is at home on a host of its own: in the network of
-//! that host, and at the socket where engines are. A mount namespace has the
-//! socket; all other files are those of the machine.
+//! It either has no container networking, or runs on a simulated host: in that host's network
+//! namespace and at the default socket path. Only the socket is in a mount namespace; all other
+//! files are the machine's.
 //!
-//! It is never in the network of the machine: an engine that shall have no
-//! bridge takes away the one that is there.
+//! It never runs in the machine's network namespace, because an engine started with `--bridge=none`
+//! deletes the existing bridge.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -32,30 +32,26 @@ use super::engine::DockerEngine;
 use crate::support::needs;
 use crate::support::needs_root;
 
-/// How long an engine may take to start or to stop.
+/// The time that an engine may take to start or stop.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An engine, and everything it leaves behind.
+/// A private `dockerd` process. Dropping it removes its containers, processes and mounts.
 #[derive(Debug)]
 pub(crate) struct Dockerd {
-    /// Where it keeps everything, its socket too.
+    /// The directory for its data and its socket.
     directory: TempDir,
-    /// Its process, while there is one.
+    /// The process, or `None` while the engine is stopped.
     child: Option<Child>,
-    /// The network that it is in.
     network: Arc<NetworkNamespace>,
-    /// Whether that is a host of its own.
+    /// Whether it runs on a simulated host, at the default socket path.
     on_simulated_host: bool,
-    /// Arguments that others do not have.
+    /// Additional command-line arguments.
     arguments: Vec<String>,
 }
 
-// === impl Dockerd ===
-
 impl Dockerd {
-    /// Starts an engine, ready to run containers; nothing if that cannot be
-    /// done here, which is said. With `live_restore`, its containers go on
-    /// without it.
+    /// Starts an engine without container networking. With `live_restore`, containers keep running
+    /// when it stops. Returns `None`, after printing a notice, if engines cannot run here.
     pub(crate) fn start(live_restore: bool) -> anyhow::Result<Option<Self>> {
         if !can_run_engines() {
             return Ok(None);
@@ -72,8 +68,8 @@ impl Dockerd {
         .map(Some)
     }
 
-    /// Starts an engine on a host of its own, with further arguments; nothing
-    /// if that cannot be done here, which is said.
+    /// Starts an engine on a simulated host, with additional `arguments`. Returns `None`, after
+    /// printing a notice, if engines cannot run here.
     pub(super) fn on_host(
         host: Arc<NetworkNamespace>,
         arguments: &[String],
@@ -84,18 +80,18 @@ impl Dockerd {
         Self::run("{}\n", host, true, arguments).map(Some)
     }
 
-    /// Starts an engine with this configuration and waits for it.
+    /// Starts an engine with `configuration` as its `daemon.json` and waits until it is ready.
     fn run(
         configuration: &str,
         network: Arc<NetworkNamespace>,
         on_simulated_host: bool,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
-        // The path of a socket is short: 107 octets at most.
+        // Socket paths are limited to 107 bytes.
         let directory = tempfile::Builder::new()
             .prefix("engine-")
             .tempdir_in("/tmp")?;
-        // The configuration of the machine's engine is not for this one.
+        // Avoid the configuration of the machine's own engine.
         fs::write(directory.path().join("daemon.json"), configuration)?;
         fs::create_dir(directory.path().join("run"))?;
         let mut dockerd = Self {
@@ -111,15 +107,15 @@ impl Dockerd {
         Ok(dockerd)
     }
 
-    /// Its command line.
+    /// Returns a Docker CLI client for this engine.
     pub(crate) fn engine(&self) -> DockerEngine {
         DockerEngine::at(&format!("unix://{}", self.socket().display()))
     }
 
-    /// Runs it again; does not wait for it.
+    /// Starts the process without waiting until it is ready.
     pub(super) fn resume(&mut self) -> anyhow::Result<()> {
         let path = |name: &str| self.directory.path().join(name);
-        // A process that was killed leaves it behind.
+        // A killed process leaves its PID file behind.
         drop(fs::remove_file(path("pid")));
         let log = File::options()
             .create(true)
@@ -145,7 +141,7 @@ impl Dockerd {
         Ok(())
     }
 
-    /// Its program, told where to listen.
+    /// Returns the `dockerd` command with its socket argument.
     fn command(&self) -> Command {
         if !self.on_simulated_host {
             let mut command = Command::new("dockerd");
@@ -162,7 +158,7 @@ impl Dockerd {
         command
     }
 
-    /// Waits until it answers.
+    /// Waits until the API answers.
     pub(super) fn await_api(&self) -> anyhow::Result<()> {
         let start = clock();
         while ping(&self.socket()).is_err() {
@@ -175,7 +171,7 @@ impl Dockerd {
         Ok(())
     }
 
-    /// Ends it by force. It leaves its socket and its containers behind.
+    /// Kills the engine, which leaves its socket and containers behind.
     pub(super) fn kill(&mut self) -> anyhow::Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill()?;
@@ -184,7 +180,7 @@ impl Dockerd {
         Ok(())
     }
 
-    /// Stops it.
+    /// Stops the engine with SIGTERM and waits until it exits.
     pub(super) fn stop(&mut self) -> anyhow::Result<()> {
         let Some(mut child) = self.child.take() else {
             return Ok(());
@@ -202,13 +198,11 @@ impl Dockerd {
         Ok(())
     }
 
-    /// Sends it a signal.
     pub(super) fn signal(&self, name: &str) -> anyhow::Result<()> {
         let child = self.child.as_ref().context("the engine does not run")?;
         signal(child.id(), name)
     }
 
-    /// Its socket.
     fn socket(&self) -> PathBuf {
         let path = if self.on_simulated_host {
             "run/docker.sock"
@@ -218,20 +212,19 @@ impl Dockerd {
         self.directory.path().join(path)
     }
 
-    /// Ends every process that it left behind: its containerd, the shims of
-    /// containers, and their containers.
+    /// Kills the engine's leftover processes: containerd, container shims and containers.
     fn end_processes(&self) {
         let own = processes_with(self.directory.path());
         let children = processes()
             .into_iter()
             .filter(|pid| parent(*pid).is_some_and(|parent| own.contains(&parent)));
         for pid in children.collect::<BTreeSet<u32>>().union(&own) {
-            // It may be gone already.
+            // The process may have exited already.
             drop(signal(*pid, "KILL"));
         }
     }
 
-    /// Ends every mount below its directory.
+    /// Unmounts everything below the engine's directory.
     fn unmount(&self) {
         let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
         let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
@@ -257,12 +250,11 @@ impl Drop for Dockerd {
     }
 }
 
-/// Whether engines can be started here; else says what is missing.
+/// Returns whether engines can be started here, printing what is missing if not.
 fn can_run_engines() -> bool {
     needs(&["dockerd", "containerd", "docker", "busybox", "tar"]) && needs_root()
 }
 
-/// Sends a signal to a process.
 pub(super) fn signal(pid: u32, signal: &str) -> anyhow::Result<()> {
     let status = Command::new("busybox")
         .args(["kill", &format!("-{signal}"), &pid.to_string()])
@@ -272,7 +264,7 @@ pub(super) fn signal(pid: u32, signal: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Asks an engine whether it is there.
+/// Checks that the engine at `socket` answers `/_ping`.
 fn ping(socket: &Path) -> anyhow::Result<()> {
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(ENGINE_TIMEOUT))?;
@@ -283,7 +275,7 @@ fn ping(socket: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The processes whose command line names something in a directory.
+/// Returns the processes whose command line mentions a path in `directory`.
 fn processes_with(directory: &Path) -> BTreeSet<u32> {
     let directory = format!("{}/", directory.display());
     let names_it = |pid: &u32| {
@@ -293,7 +285,6 @@ fn processes_with(directory: &Path) -> BTreeSet<u32> {
     processes().into_iter().filter(names_it).collect()
 }
 
-/// All processes.
 fn processes() -> Vec<u32> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
@@ -303,7 +294,6 @@ fn processes() -> Vec<u32> {
         .collect()
 }
 
-/// The parent of a process.
 fn parent(pid: u32) -> Option<u32> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;

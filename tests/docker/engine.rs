@@ -1,4 +1,4 @@
-//! A Docker Engine, driven by its command line as people drive it.
+//! A real Docker Engine, controlled through the `docker` CLI.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -17,36 +17,32 @@ use tempfile::TempDir;
 use crate::support::needs;
 use crate::support::needs_docker;
 
-/// Image of all containers: busybox, as a shell too, and nothing else.
+/// The image of all test containers. It contains only busybox, which is also `/bin/sh`.
 pub(crate) const IMAGE: &str = "portolan-test:1";
 
-/// What a container does unless a test says otherwise.
+/// The default command of test containers.
 const COMMAND: [&str; 3] = ["/bin/busybox", "sleep", "1000"];
 
-/// The engine of this machine.
+/// The socket of the machine's engine.
 pub(crate) const SOCKET: &str = "unix:///var/run/docker.sock";
 
-/// A Docker Engine.
+/// A handle that runs `docker` commands against one engine.
 #[derive(Clone, Debug)]
 pub(crate) struct DockerEngine {
-    /// Its address, as in `DOCKER_HOST`.
+    /// The engine's address, in the format of `DOCKER_HOST`.
     host: String,
 }
 
-/// A container that is removed in the end.
+/// A test container that is removed on drop.
 #[derive(Debug)]
 pub(crate) struct TestContainer {
-    /// Its engine.
     engine: DockerEngine,
-    /// Its name.
     name: String,
 }
 
-// === impl Engine ===
-
 impl DockerEngine {
-    /// The engine of this machine, ready to run containers; nothing if there
-    /// is none, which is said.
+    /// Returns the machine's engine with the test image imported, or `None` (after printing a
+    /// notice) if Docker is unavailable.
     pub(crate) fn local() -> anyhow::Result<Option<Self>> {
         if !needs_docker() || !needs(&["busybox", "tar"]) {
             return Ok(None);
@@ -56,28 +52,27 @@ impl DockerEngine {
         Ok(Some(engine))
     }
 
-    /// The engine at an address.
     pub(super) fn at(host: &str) -> Self {
         Self {
             host: host.to_owned(),
         }
     }
 
-    /// Its address.
+    /// Returns the engine's address, in the format of `DOCKER_HOST`.
     pub(crate) fn host(&self) -> &str {
         &self.host
     }
 
-    /// Makes the image of all containers, if it is not there.
+    /// Imports the test image unless it already exists.
     pub(super) fn import_image(&self) -> anyhow::Result<()> {
         self.import(IMAGE, |root| {
-            // Health checks are commands of a shell.
+            // Health checks run through `/bin/sh`.
             Ok(symlink("busybox", root.join("bin/sh"))?)
         })
     }
 
-    /// Makes an image of this machine's static busybox and of what else is to
-    /// be in it, if it is not there.
+    /// Imports an image with the machine's static busybox and the files that `fill` adds, unless
+    /// the image already exists.
     pub(super) fn import(
         &self,
         name: &str,
@@ -113,14 +108,14 @@ impl DockerEngine {
         self.docker(&["import", archive, name]).map(drop)
     }
 
-    /// Runs a container with these options.
+    /// Creates and starts a container with the given `docker create` options.
     pub(super) fn run(&self, options: &[&str]) -> anyhow::Result<TestContainer> {
         let container = self.create(options)?;
         container.start()?;
         Ok(container)
     }
 
-    /// Creates a container with these options.
+    /// Creates a container with the given `docker create` options.
     pub(super) fn create(&self, options: &[&str]) -> anyhow::Result<TestContainer> {
         let container = TestContainer {
             engine: self.clone(),
@@ -136,7 +131,7 @@ impl DockerEngine {
         Ok(container)
     }
 
-    /// Runs a container whose names are in the label of this test.
+    /// Runs a container with `names` in this test's name label.
     pub(super) fn run_named(&self, names: &str) -> anyhow::Result<TestContainer> {
         self.run_labelled(&[(&names_label(), names)])
     }
@@ -151,8 +146,8 @@ impl DockerEngine {
         self.run(&options)
     }
 
-    /// When it said that something happened to whatever a filter lets pass, for the last
-    /// time since `since`, as times since 1970.
+    /// Returns the time of the last `action` event since `since` that matches the filter `about`.
+    /// Times are relative to the Unix epoch.
     pub(super) fn event(
         &self,
         about: &str,
@@ -182,7 +177,7 @@ impl DockerEngine {
         Ok(Duration::from_nanos(time))
     }
 
-    /// Runs the command line.
+    /// Runs `docker` with `arguments` and returns its trimmed stdout.
     pub(crate) fn docker(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let output = Command::new("docker")
             .env("DOCKER_HOST", &self.host)
@@ -199,51 +194,45 @@ impl DockerEngine {
     }
 }
 
-// === impl Container ===
-
 impl TestContainer {
-    /// Its name.
     pub(super) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Starts it.
     pub(super) fn start(&self) -> anyhow::Result<()> {
         self.command(&["start"])
     }
 
-    /// Stops it, without waiting for its process to agree.
+    /// Stops the container without a grace period.
     pub(super) fn stop(&self) -> anyhow::Result<()> {
         self.command(&["stop", "-t", "0"])
     }
 
-    /// Restarts it, without waiting for its process to agree.
+    /// Restarts the container without a grace period.
     pub(super) fn restart(&self) -> anyhow::Result<()> {
         self.command(&["restart", "-t", "0"])
     }
 
-    /// Freezes it.
     pub(super) fn pause(&self) -> anyhow::Result<()> {
         self.command(&["pause"])
     }
 
-    /// Lets it go on.
     pub(super) fn unpause(&self) -> anyhow::Result<()> {
         self.command(&["unpause"])
     }
 
-    /// Removes it by force.
+    /// Force-removes the container.
     pub(crate) fn remove(&self) -> anyhow::Result<()> {
         self.command(&["rm", "-f"])
     }
 
-    /// Runs an applet of busybox in it.
+    /// Runs a busybox applet in the container.
     pub(super) fn exec(&self, applet: &[&str]) -> anyhow::Result<()> {
         let arguments = [&["exec", &self.name, "/bin/busybox"], applet].concat();
         self.engine.docker(&arguments).map(drop)
     }
 
-    /// Process id of its first process.
+    /// Returns the PID of the container's main process.
     pub(super) fn pid(&self) -> anyhow::Result<u32> {
         let pid = self
             .engine
@@ -251,14 +240,14 @@ impl TestContainer {
         Ok(pid.parse()?)
     }
 
-    /// When the engine said that something happened to it, for the last time
-    /// since `since`, as times since 1970.
+    /// Returns the time of the container's last `action` event since `since`. Times are relative to
+    /// the Unix epoch.
     pub(super) fn event(&self, action: &str, since: Duration) -> anyhow::Result<Duration> {
         let about = format!("container={}", self.name);
         self.engine.event(&about, action, since)
     }
 
-    /// Runs a command about it.
+    /// Runs a `docker` command with the container's name as the last argument.
     fn command(&self, arguments: &[&str]) -> anyhow::Result<()> {
         let arguments = [arguments, &[&self.name]].concat();
         self.engine.docker(&arguments).map(drop)
@@ -272,13 +261,13 @@ impl Drop for TestContainer {
     }
 }
 
-/// A label that holds names for the servers of this test alone: containers of
-/// others do not disturb them.
+/// Returns a name label that is unique to this test process, so that other tests' containers do not
+/// interfere.
 pub(super) fn names_label() -> String {
     format!("portolan.test.{}.name", std::process::id())
 }
 
-/// The time on the clock, since 1970; the engine's events carry it.
+/// Returns the time since the Unix epoch, for comparison with the engine's event timestamps.
 #[expect(
     clippy::disallowed_methods,
     reason = "a test compares with the engine's clock"
@@ -289,17 +278,15 @@ pub(super) fn wall_clock() -> Duration {
         .unwrap_or_default()
 }
 
-/// A label that marks the containers of tests, for whoever has to clean up
-/// after a test that was killed.
+/// Returns a label that identifies test containers, for cleanup after a killed test.
 pub(super) fn test_label() -> String {
     format!("portolan.test={}", std::process::id())
 }
 
-/// A container name that no other test has.
+/// Returns a container name that is unique across tests.
 fn unique_name() -> String {
     let number = NEXT_CONTAINER_NUMBER.fetch_add(1, Ordering::Relaxed);
     format!("portolan-test-{}-{number}", std::process::id())
 }
 
-/// Number of the next container.
 static NEXT_CONTAINER_NUMBER: AtomicU32 = AtomicU32::new(1);

@@ -1,4 +1,4 @@
-//! Several engines under one server, and one that is very busy.
+//! Tests with several engines under one server, and with a very busy engine.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -10,7 +10,7 @@ use super::fake::FakeEngine;
 use super::fake::container;
 use super::server::ServerUnderTest;
 
-/// Names of stopped containers are gone at once, unknown names are denied.
+/// A Corefile with no linger time and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -24,7 +24,7 @@ const COREFILE: &str = "\
 }
 ";
 
-/// Containers of the busy engine.
+/// The number of containers on the busy engine.
 const CONTAINERS: usize = 5_000;
 
 #[test]
@@ -32,7 +32,7 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let [one, two] = ["one.sock", "two.sock"].map(|name| directory.path().join(name));
     let (one, two) = (FakeEngine::start_at(&one)?, FakeEngine::start_at(&two)?);
-    // The same id on both: engines that were cloned do that.
+    // Cloned engines can have the same container ID.
     one.control()
         .run(container("c1", "both.example.org one.example.org"));
     two.control()
@@ -47,7 +47,7 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
     server.await_rcode("one.example.org", ResponseCode::NXDomain)?;
     server.await_host("both.example.org")?;
 
-    // An engine that is gone takes nothing along.
+    // Losing an engine removes no names.
     drop(one);
     server
         .process()

@@ -1,4 +1,4 @@
-//! `/api/v1/explain` about names of real containers.
+//! Tests of `/api/v1/explain` for the names of real containers.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::observe::explain::await_explanation;
 use crate::observe::explain::fetch_explanation;
 use crate::support::portolan;
 
-/// Names of a file and of containers; unknown names are denied.
+/// A Corefile with a hosts file, Docker, and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
 example.org:DNS_PORT {
     bind 127.0.0.1
@@ -31,14 +31,13 @@ example.org:DNS_PORT {
 }
 ";
 
-/// Starts a server.
 fn start(corefile: &str) -> anyhow::Result<ServerUnderTest> {
     let launch = portolan().file("hosts.txt", "# names\n\n192.0.2.99 both.example.org\n");
     ServerUnderTest::launch(launch, corefile)
 }
 
-/// Waits until a cause is told of a name, and checks its sentences. `@` stands for the
-/// container.
+/// Waits until `explain` reports `cause` for `name`, and checks its text. `@` in `expected` is
+/// replaced with the container's name.
 fn await_cause(
     server: &ServerUnderTest,
     name: &str,

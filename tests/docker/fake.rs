@@ -1,4 +1,4 @@
-//! A fake engine in the background.
+//! A fake Docker Engine that runs in the background.
 
 use std::path::Path;
 
@@ -11,38 +11,34 @@ use tokio::runtime::Runtime;
 
 use super::engine::names_label;
 
-/// A fake engine.
+/// A fake Docker Engine with its own Tokio runtime, for use in synchronous tests.
 #[derive(Debug)]
 pub(crate) struct FakeEngine {
-    /// The engine.
     engine: FakeDocker,
-    /// What it runs on.
     runtime: Runtime,
-    /// Where its socket is, if that is its own.
+    /// The directory of the socket, if the engine owns it.
     _directory: Option<TempDir>,
 }
 
-// === impl FakeEngine ===
-
 impl FakeEngine {
-    /// Starts it with a socket in a directory of its own.
+    /// Starts an engine with its socket in a new temporary directory.
     pub(crate) fn in_temp_dir() -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let path = directory.path().join("docker.sock");
         Self::new(&path, Some(directory))
     }
 
-    /// Starts it with a socket in `directory`.
+    /// Starts an engine with its socket in `directory`.
     pub(super) fn start(directory: &TempDir) -> anyhow::Result<Self> {
         Self::start_at(&directory.path().join("docker.sock"))
     }
 
-    /// Starts it with a socket at `path`.
+    /// Starts an engine with its socket at `path`.
     pub(super) fn start_at(path: &Path) -> anyhow::Result<Self> {
         Self::new(path, None)
     }
 
-    /// Starts it with a socket at `path`, and keeps the directory.
+    /// Starts an engine with its socket at `path`, keeping `directory` alive with it.
     fn new(path: &Path, directory: Option<TempDir>) -> anyhow::Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -59,23 +55,23 @@ impl FakeEngine {
         })
     }
 
-    /// Its address, as in `DOCKER_HOST`.
+    /// Returns the engine's address, in the format of `DOCKER_HOST`.
     pub(crate) fn host(&self) -> String {
         format!("unix://{}", self.engine.path().display())
     }
 
-    /// The line of a configuration that names its socket.
+    /// Returns the `docker_socket` line for a Corefile.
     pub(crate) fn property(&self) -> String {
         format!("docker_socket {}", self.host())
     }
 
-    /// Ends it.
+    /// Kills the engine.
     pub(crate) fn end(&mut self) {
         let _entered = self.runtime.enter();
         self.engine.kill();
     }
 
-    /// Ends it, and starts it again with its containers.
+    /// Kills the engine and starts it again with the same containers.
     pub(crate) fn restart(&mut self) -> anyhow::Result<()> {
         self.end();
         let _entered = self.runtime.enter();
@@ -83,7 +79,7 @@ impl FakeEngine {
         Ok(())
     }
 
-    /// What it was asked so far: without versions of its API, and times.
+    /// Returns the requests received so far, without API versions and `since` parameters.
     pub(super) fn request_log(&self) -> Vec<String> {
         let question = |request: EngineRequest| {
             let target = request.target.trim_start_matches("/v1.");
@@ -96,13 +92,13 @@ impl FakeEngine {
         self.engine.requests().into_iter().map(question).collect()
     }
 
-    /// Does things to its containers.
+    /// Returns a handle that starts, stops and changes containers.
     pub(crate) fn control(&self) -> EngineControl {
         self.engine.control()
     }
 }
 
-/// A container whose names are in the label of this test.
+/// Returns a fake container with `names` in this test's name label.
 pub(super) fn container(id: &str, names: &str) -> FakeContainer {
     FakeContainer::new(id, &names_label(), names)
 }

@@ -1,4 +1,4 @@
-//! Containers with a health check.
+//! Tests of `healthy_only` with containers that have a health check.
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
@@ -10,7 +10,7 @@ use super::engine::TestContainer;
 use super::engine::names_label;
 use super::server::ServerUnderTest;
 
-/// Only healthy containers are answered; unknown names are denied.
+/// A Corefile that serves only healthy containers and returns NXDOMAIN for other names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -33,7 +33,7 @@ fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<
     let sick = run_checked(&engine, "sick.example.org")?;
     let _unchecked = engine.run_named("unchecked.example.org")?;
     server.await_host("unchecked.example.org")?;
-    // The first check is a second away.
+    // The first health check runs only after a second.
     ensure!(
         server.addresses("sick.example.org")?.is_empty(),
         "not healthy yet"
@@ -81,7 +81,7 @@ fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs a container that is healthy while it has the file `/healthy`.
+/// Runs a container that is healthy while the file `/healthy` exists.
 fn run_checked(engine: &DockerEngine, name: &str) -> anyhow::Result<TestContainer> {
     engine.run(&[
         "--health-cmd=/bin/busybox test -f /healthy",

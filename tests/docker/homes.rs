@@ -1,5 +1,4 @@
-//! What people have at home: compose files that get their names with one line more in the
-//! Corefile.
+//! Tests that typical home-lab Compose files get DNS names from one added Corefile line.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,7 +11,8 @@ use super::project::ComposeProject;
 use super::server::HOST_IP;
 use super::server::ServerUnderTest;
 
-/// What is there already. On a busy machine it takes Compose long to make containers anew.
+/// The base Corefile. The linger time is long because Compose recreates containers slowly on a busy
+/// machine.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -25,18 +25,17 @@ const COREFILE: &str = "\
 }
 ";
 
-/// A site and what its owner expects.
+/// A Compose file and the DNS names that it should produce.
 struct ComposeScenario {
-    /// What it is called.
+    /// A label for the Compose project.
     title: &'static str,
-    /// Its compose file.
+    /// The contents of the Compose file.
     file: &'static str,
-    /// The line that names its containers.
+    /// The Corefile line that enables names for its containers.
     line: &'static str,
-    /// Names that are expected, in which `PROJECT` stands for that of the project, and the
-    /// services that have them.
+    /// Each expected name and its service. `PROJECT` is replaced with the project name.
     names: &'static [(&'static str, &'static str)],
-    /// Whether they point to the containers themselves.
+    /// Whether names resolve to the containers' own addresses instead of the host's.
     has_own_addresses: bool,
 }
 
@@ -112,11 +111,11 @@ fn own_addresses_on_a_bridge() -> anyhow::Result<()> {
     })
 }
 
-/// Starts the containers, and makes them anew: each name has an address all the while, unless
-/// it is one of a container's own that another has got meanwhile, and the one of a container
-/// that runs is alone.
+/// Starts the containers and recreates them twice. Names must resolve throughout, except that a
+/// container's own address may be withdrawn when another container takes it. Afterwards only the
+/// running container's address remains.
 fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
-    // Another run of this test may be at work on the same engine.
+    // Another run of this test may be using the same engine.
     let own_zone = |text: &str| text.replace(".test", &format!(".p{}.test", std::process::id()));
     let Some(project) = ComposeProject::new(scenario.title, &own_zone(scenario.file))? else {
         return Ok(());
@@ -145,7 +144,7 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
         let again = ["up", "-d", "--force-recreate", "-t", "0"];
         let mut recreated = project.command(&again).spawn()?;
         let mut wrong = None;
-        // To its end: what it makes has to be removed.
+        // Let Compose finish even after a failure, so that its containers can be removed.
         while recreated.try_wait()?.is_none() {
             for (name, _) in &names {
                 let found = server.addresses(name).unwrap_or_default();
@@ -162,14 +161,14 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
     }
     let output = server.output();
     ensure!(!output.contains("swordfish"), "a password in the log");
-    // Containers of others may be there, and not as they should be.
+    // Ignore warnings about containers of other projects.
     let is_warning = |line: &&str| line.contains("\"WARN\"") && line.contains(project.name());
     let warning = output.lines().find(is_warning);
     ensure!(warning.is_none(), "{warning:?}");
     Ok(())
 }
 
-/// The address that the container of a service has in its network.
+/// Returns the IP address of a service's container.
 fn own_address(project: &ComposeProject, service: &str) -> anyhow::Result<String> {
     let engine = DockerEngine::local()?.context("there was one")?;
     let id = project.compose(&["ps", "-q", service])?;

@@ -1,4 +1,4 @@
-//! Labels of people who mean harm, or do not know better.
+//! Tests of malicious and malformed labels.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use portolan_testkit::process::wait_for;
 use super::engine::DockerEngine;
 use super::server::ServerUnderTest;
 
-/// Unknown names are denied.
+/// A Corefile that returns NXDOMAIN for unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -82,7 +82,7 @@ fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
         last = Some(container);
     }
     last.context("there were containers")?.restart()?;
-    // Whatever there is to say has been said once later events are served.
+    // Once a later event is served, any warning about the restart has been logged.
     let _later = engine.run_named("later.example.org")?;
     server.await_host("later.example.org")?;
     let lines = server.count_lines("labels that cannot be used");
@@ -122,7 +122,7 @@ fn ten_thousand_names_leave_room_for_others() -> anyhow::Result<()> {
     server.await_host("other.example.org")
 }
 
-/// What was ignored in labels so far.
+/// Returns the number of invalid names ignored so far.
 fn ignored(server: &ServerUnderTest) -> anyhow::Result<f64> {
     server.metric("portolan_docker_invalid_names_total", &[])
 }

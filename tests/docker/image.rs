@@ -1,5 +1,5 @@
-//! The image: built from the Dockerfile with stand-ins for its base images, and
-//! run by the compose files that people have.
+//! Tests of the container image, built from the Dockerfile with substitute base images and run with
+//! typical Compose files.
 
 mod build;
 mod cluster;
@@ -28,8 +28,8 @@ use super::server::HOST_IP;
 use self::build::BuiltImage;
 use self::project::ImageProject;
 
-/// As stacks have Joyride that rely on what its image brings along: there is no
-/// `user`, no health check beside the image's, and no Corefile.
+/// A Compose file of a Joyride stack that relies on the image's defaults: it sets no `user`, health
+/// check or Corefile.
 const JOYRIDE: &str = "\
 services:
   joyride:
@@ -59,7 +59,7 @@ services:
           memory: 128M
 ";
 
-/// The compose file of the brief: no root at any time, nothing to write to.
+/// A hardened Compose file: never root, and with a read-only file system.
 const HARDENED: &str = "\
 services:
   coredns:
@@ -94,7 +94,7 @@ services:
       retries: 3
 ";
 
-/// Its Corefile. The upstream is nobody: nothing here asks others.
+/// The Corefile for `HARDENED`. The upstream is a closed port, so no query leaves the container.
 const HARDENED_COREFILE: &str = "\
 .:54 {
     docker-cluster {
@@ -115,7 +115,7 @@ const HARDENED_COREFILE: &str = "\
 }
 ";
 
-/// In the network of the host, where port 54 takes a privilege.
+/// A Compose file with host networking, where binding port 54 requires a capability.
 const HOST: &str = "\
 services:
   joyride:
@@ -134,7 +134,7 @@ services:
     security_opt: ['no-new-privileges:true']
 ";
 
-/// Its Corefile: one address that nobody else has.
+/// The Corefile for `HOST`. It binds an address that no other test uses.
 const HOST_COREFILE: &str = "\
 .:54 {
     bind 127.86.2.1
@@ -143,7 +143,7 @@ const HOST_COREFILE: &str = "\
 }
 ";
 
-/// A forwarder over TLS, to nobody.
+/// A Compose file for a server that forwards over TLS to a closed port.
 const ENCRYPTED: &str = "\
 services:
   portolan:
@@ -155,7 +155,7 @@ services:
     volumes: ['./Corefile:/etc/coredns/Corefile:ro']
 ";
 
-/// Its Corefile. No file of authorities is named.
+/// The Corefile for `ENCRYPTED`. It names no CA file, so the image's CA bundle is used.
 const ENCRYPTED_COREFILE: &str = "\
 .:54 {
     forward . tls://127.0.0.1:9 {
@@ -165,20 +165,20 @@ const ENCRYPTED_COREFILE: &str = "\
 }
 ";
 
-/// Static names, as in the image of Joyride.
+/// A hosts file like the one in Joyride's image.
 const HOSTS: &str = "\
 10.99.99.1 static-host.example.com
 10.99.99.2 nas.example.com nas-alias
 10.99.99.3 multi-alias.example.com alias1 alias2
 ";
 
-/// The most that the image may take, in octets.
+/// The maximum image size, in bytes.
 const MAX_IMAGE: u64 = 40_000_000;
 
-/// The most that a server with a handful of names may take, in KiB.
+/// The maximum resident memory of a server with a few names, in KiB.
 const MAX_RESIDENT: u64 = 50 * 1024;
 
-/// How long silence has to last.
+/// The time to wait before concluding that a query was dropped.
 const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
@@ -217,7 +217,7 @@ fn image_defaults_behave_like_joyride() -> anyhow::Result<()> {
         let answer = client.timeout(SILENCE).exchange(&unknown)?;
         ensure!(answer.is_none(), "{answer:02x?}");
     }
-    // As OnRamp asks, and as Joyride answered.
+    // These are the requests that OnRamp sends, with the responses that Joyride gives.
     let health = project.exec(&["wget", "-q", "-O-", "http://localhost:5454/health"])?;
     ensure!(health == "OK", "{health}");
     let version = project.exec(&["wget", "-q", "-O-", "http://localhost:8081/version"])?;
@@ -304,7 +304,7 @@ fn tls_upstreams_use_the_ca_bundle_of_the_image() -> anyhow::Result<()> {
     let count = ["busybox", "grep", "-c", "BEGIN CERTIFICATE", bundle];
     let count: usize = project.exec(&count)?.trim().parse()?;
     ensure!(count > 50, "{count} authorities");
-    // Without them it would not have started.
+    // Without the CA bundle the server refuses to start.
     let without = "SSL_CERT_FILE=/nonexistent exec portolan -conf /etc/coredns/Corefile";
     let refused = project.exec(&["sh", "-c", without]);
     let refused = refused.err().context("it started")?.to_string();
@@ -340,7 +340,8 @@ fn image_is_small_and_has_oci_labels() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The engine and the image; nothing where something is missing, which is said.
+/// Returns the local engine and the built image, or `None` (after printing a notice) if a
+/// prerequisite is missing.
 fn ready() -> anyhow::Result<Option<(DockerEngine, BuiltImage)>> {
     let Some(engine) = DockerEngine::local()? else {
         return Ok(None);
@@ -352,8 +353,8 @@ fn ready() -> anyhow::Result<Option<(DockerEngine, BuiltImage)>> {
     Ok(image.map(|image| (engine, image)))
 }
 
-/// So many machines, all with the image; nothing where something is missing,
-/// which is said.
+/// Starts `count` simulated machines and loads the image on each. Returns `None`, after printing a
+/// notice, if a prerequisite is missing.
 fn machines(count: usize) -> anyhow::Result<Option<(SimulatedLan, BuiltImage)>> {
     let Some((_engine, image)) = ready()? else {
         return Ok(None);
@@ -367,7 +368,7 @@ fn machines(count: usize) -> anyhow::Result<Option<(SimulatedLan, BuiltImage)>> 
     Ok(Some((site, image)))
 }
 
-/// Shows figures; they are in the output of a test that is asked for it.
+/// Prints measurements, which are visible with `--no-capture`.
 #[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn report(measurements: &str) {
     eprintln!("{measurements}");

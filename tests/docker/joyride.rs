@@ -1,4 +1,4 @@
-//! Joyride's Corefile: what it did, and what it promised to do.
+//! Tests that Joyride's Corefile behaves as it did in Joyride, and as Joyride documents it.
 
 use std::process::Command;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use super::server::ensure_no_data;
 use crate::support::needs;
 use crate::support::portolan;
 
-/// The file that Joyride ships, but for ports and paths.
+/// Joyride's default Corefile with other ports and paths.
 const COREFILE: &str = "\
 .:DNS_PORT {
     hosts hosts.d/hosts {
@@ -47,7 +47,7 @@ const COREFILE: &str = "\
 }
 ";
 
-/// That of a cluster, as it stands.
+/// Joyride's cluster Corefile, unchanged.
 pub(crate) const COREFILE_CLUSTER: &str = "\
 .:54 {
     hosts /etc/hosts.d/hosts {
@@ -66,7 +66,7 @@ pub(crate) const COREFILE_CLUSTER: &str = "\
 }
 ";
 
-/// The hosts file in its image.
+/// The hosts file in Joyride's image.
 const HOSTS: &str = "\
 # static entries
 10.99.99.1 static-host.example.com
@@ -74,7 +74,7 @@ const HOSTS: &str = "\
 10.99.99.3 multi-alias.example.com alias1 alias2
 ";
 
-/// How long silence has to last.
+/// The time to wait before concluding that a query was dropped.
 const SILENCE: Duration = Duration::from_millis(700);
 
 #[test]
@@ -216,8 +216,8 @@ fn dig_times_out_for_an_unknown_name() -> anyhow::Result<()> {
     ensure_silence(&output)
 }
 
-/// The binary as Joyride's image starts it: the address of the host is in the
-/// environment, in the file is a placeholder.
+/// Returns a command that starts the server as Joyride's image does: `HOSTIP` overrides the
+/// placeholder address in the Corefile.
 fn joyride() -> ProcessBuilder {
     portolan()
         .env("HOSTIP", &HOST_IP.to_string())

@@ -1,4 +1,4 @@
-//! What labels can say.
+//! Tests of the syntax and options of container labels.
 
 use anyhow::ensure;
 use hickory_proto::rr::RData;
@@ -14,7 +14,7 @@ use super::server::ips;
 use super::upstream::OUTSIDE;
 use super::upstream::PublicUpstream;
 
-/// Names that are not there come from the upstream.
+/// A Corefile that forwards unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -136,7 +136,6 @@ fn an_alias_leads_to_names_in_the_table_and_outside() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts a server and its upstream.
 fn start() -> anyhow::Result<(ServerUnderTest, PublicUpstream)> {
     let upstream = PublicUpstream::start()?;
     let server =

@@ -1,4 +1,4 @@
-//! From what the engine says to what clients are told.
+//! Measures the latency from a Docker event to the changed DNS answer.
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
@@ -24,8 +24,8 @@ use super::server::HOST_IP;
 use super::server::ServerUnderTest;
 use super::server::addresses;
 
-/// Names are gone as soon as their container is, and denied then: a question
-/// always has an answer at once.
+/// A Corefile with no linger time and NXDOMAIN for unknown names, so that every query is answered
+/// immediately.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -38,35 +38,31 @@ const COREFILE: &str = "\
 }
 ";
 
-/// How long a change may take to be seen; an engine may have to start first.
+/// The time to wait for a change. It is long because an engine may have to start first.
 const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often names are asked for.
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// How many containers are started.
 const CONTAINERS: usize = 25;
 
-/// What half of the changes may take.
+/// The highest acceptable median latency.
 const MAX_MEDIAN_LATENCY: Duration = Duration::from_millis(10);
 
-/// Asks for a name again and again.
+/// Settings for querying a name repeatedly until its answer changes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NamePoller {
-    /// How long to wait between two queries.
     interval: Duration,
 }
 
-/// Asking under way.
+/// A handle to a background thread that polls a name.
 #[derive(Debug)]
 pub(super) struct PollHandle(thread::JoinHandle<anyhow::Result<TimedResponse>>);
 
-/// A response that was waited for.
+/// The response that ended a poll, with its arrival time.
 #[derive(Clone, Debug)]
 pub(super) struct TimedResponse {
-    /// The response.
     pub(super) response: Message,
-    /// When it came, since 1970.
+    /// The arrival time, relative to the Unix epoch.
     pub(super) at: Duration,
 }
 
@@ -118,7 +114,8 @@ fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts and stops containers, and measures until each is answered and denied.
+/// Starts and stops containers, and measures the time until each name resolves and until it is
+/// denied.
 #[expect(clippy::print_stderr, reason = "figures are for people")]
 fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
     let Some(engine) = DockerEngine::local()? else {
@@ -156,40 +153,38 @@ fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-// === impl Poll ===
-
 impl NamePoller {
-    /// Asks this often.
+    /// Creates a poller that waits `interval` between queries.
     pub(super) fn every(interval: Duration) -> Self {
         Self { interval }
     }
 
-    /// Asks until a name has an answer.
+    /// Polls until the name has an answer.
     pub(super) fn answered(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| !response.answers.is_empty())
     }
 
-    /// Asks until a name has none.
+    /// Polls until the name has no answer.
     pub(super) fn denied(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| response.answers.is_empty())
     }
 
-    /// Asks until a name points elsewhere than to the host.
+    /// Polls until the name no longer resolves to the host.
     fn moved(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| addresses(response) != [HOST_IP])
     }
 
-    /// Asks until a name points to the host.
+    /// Polls until the name resolves to the host.
     fn returned(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |response| addresses(response) == [HOST_IP])
     }
 
-    /// Asks until there is a response at all.
+    /// Polls until the server responds at all.
     pub(super) fn responded(self, server: SocketAddr, name: &str) -> anyhow::Result<PollHandle> {
         self.until(server, name, |_| true)
     }
 
-    /// Asks until a response is as wanted.
+    /// Polls in a background thread until `evicted` accepts a response.
     fn until(
         self,
         server: SocketAddr,
@@ -214,7 +209,7 @@ impl NamePoller {
                             return Ok(TimedResponse { response, at });
                         }
                     }
-                    // Nobody listens yet.
+                    // The server is not listening yet.
                     Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
                     Err(error) => return Err(error).context("a query is lost"),
                 }
@@ -224,8 +219,6 @@ impl NamePoller {
         })))
     }
 }
-
-// === impl Polling ===
 
 impl PollHandle {
     /// Waits for the response.

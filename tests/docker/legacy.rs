@@ -1,4 +1,4 @@
-//! What setups of Joyride 1 rely on, turned on by the environment.
+//! Tests of the Joyride 1 features that environment variables enable.
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
@@ -10,7 +10,7 @@ use super::fake::FakeEngine;
 use super::server::ServerUnderTest;
 use crate::support::portolan;
 
-/// Joyride 2's file in short, with an answer for names that nobody knows.
+/// A short version of Joyride 2's Corefile that returns NXDOMAIN for unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     bind 127.0.0.1
@@ -25,7 +25,7 @@ const COREFILE: &str = "\
 }
 ";
 
-/// The directory that Joyride 1 read as a whole.
+/// Adds a `hosts.d` directory with several files. Joyride 1 reads the whole directory.
 fn with_hosts(launch: ProcessBuilder) -> ProcessBuilder {
     launch
         .file("hosts.d/hosts", "192.0.2.1 named.example\n")

@@ -1,6 +1,5 @@
-//! Machines of the test's own, joined by a switch. Each has an engine at
-//! `/var/run/docker.sock` and all ports for itself, so that a compose file runs
-//! on it as it stands.
+//! Simulated machines connected by a switch. Each has its own ports and its own engine at
+//! `/var/run/docker.sock`, so that Compose files run on it unchanged.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -21,42 +20,35 @@ use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
 
-/// One machine.
+/// A simulated Docker host: a network namespace with its own engine.
 #[derive(Debug)]
 pub(super) struct SimulatedHost {
-    /// Its engine.
     dockerd: Dockerd,
-    /// Its network.
     namespace: Arc<NetworkNamespace>,
-    /// Its address.
     address: String,
 }
 
-/// All of them.
+/// Simulated Docker hosts and a client, connected by a switch.
 #[derive(Debug)]
 pub(super) struct SimulatedLan {
-    /// The machines with an engine.
     pub(super) machines: Vec<SimulatedHost>,
-    /// A host that has none: a client of the others.
+    /// A host without an engine, from which the machines are queried.
     client: Arc<NetworkNamespace>,
-    /// What joins them.
+    /// The switch that connects the hosts.
     _network: VirtualNetwork,
 }
 
-// === impl Machine ===
-
 impl SimulatedHost {
-    /// Its address.
     pub(super) fn address(&self) -> &str {
         &self.address
     }
 
-    /// Its engine.
+    /// Returns a Docker CLI client for the machine's engine.
     pub(super) fn engine(&self) -> DockerEngine {
         self.dockerd.engine()
     }
 
-    /// Does something on it.
+    /// Runs `work` in the machine's network namespace.
     pub(super) fn enter<T: Send>(
         &self,
         work: impl FnOnce() -> anyhow::Result<T> + Send,
@@ -64,7 +56,7 @@ impl SimulatedHost {
         self.namespace.enter(work)
     }
 
-    /// Runs docker-compose in a directory, with variables.
+    /// Runs `docker-compose` in `directory` with the environment `variables`.
     pub(super) fn compose(
         &self,
         directory: &Path,
@@ -82,19 +74,19 @@ impl SimulatedHost {
         Ok(())
     }
 
-    /// Runs dig on it.
+    /// Runs dig on this machine.
     pub(super) fn dig(&self, arguments: &[impl AsRef<OsStr> + Sync]) -> anyhow::Result<Output> {
         dig(&self.namespace, arguments)
     }
 
-    /// What the engine knows of a container.
+    /// Returns the output of `docker inspect --format` for a container.
     pub(super) fn inspect(&self, container: &str, format: &str) -> anyhow::Result<String> {
         let arguments = ["inspect", "--format", format, container];
         self.engine().docker(&arguments)
     }
 
-    /// Waits until the engine calls containers healthy, for longer than a test
-    /// waits as a rule: it asks in its own time.
+    /// Waits until Docker reports the container as healthy. The timeout is longer than usual
+    /// because health checks run at Docker's own interval.
     pub(super) fn await_healthy(&self, container: &str) -> anyhow::Result<()> {
         let is_healthy = || {
             let state = self.inspect(container, "{{.State.Health.Status}}").ok()?;
@@ -109,16 +101,14 @@ impl SimulatedHost {
     }
 }
 
-// === impl Site ===
-
 impl SimulatedLan {
-    /// Starts so many machines; nothing if that cannot be done here, which is
-    /// said.
+    /// Starts `count` machines. Returns `None`, after printing a notice, if that is not possible
+    /// here.
     pub(super) fn start(count: usize) -> anyhow::Result<Option<Self>> {
         Self::with(count, &[])
     }
 
-    /// The same; their engines have further arguments.
+    /// Starts `count` machines like `start`, passing `arguments` to each engine.
     pub(super) fn with(count: usize, arguments: &[String]) -> anyhow::Result<Option<Self>> {
         if !needs(&["ip", "iptables-restore", "docker-compose", "dig"]) || !needs_root() {
             return Ok(None);
@@ -147,7 +137,7 @@ impl SimulatedLan {
         }))
     }
 
-    /// Does something on the client.
+    /// Runs `work` in the client's network namespace.
     pub(super) fn enter<T: Send>(
         &self,
         work: impl FnOnce() -> anyhow::Result<T> + Send,
@@ -160,7 +150,7 @@ impl SimulatedLan {
         dig(&self.client, arguments)
     }
 
-    /// Waits until a server answers a name with this, as `dig +short` has it.
+    /// Waits until `dig +short` prints `expected` for `name` at `server`.
     pub(super) fn await_answer(
         &self,
         server: &str,
@@ -177,20 +167,20 @@ impl SimulatedLan {
         found.with_context(|| format!("{name} at {server}: {last:?}, not {expected:?}"))
     }
 
-    /// What a server answers, as `dig +short` has it.
+    /// Returns the output of `dig +short` for `name` at `server`.
     pub(super) fn short(&self, server: &str, name: &str) -> anyhow::Result<String> {
         let server = format!("@{server}");
         let output = self.dig(&[&server, "-p", "54", "+short", "+time=1", "+tries=1", name])?;
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     }
 
-    /// Fetches a page as the client.
+    /// Fetches a URL from the client host.
     pub(super) fn fetch(&self, url: &str) -> anyhow::Result<String> {
         self.client.run(&["busybox", "wget", "-q", "-O-", url], "")
     }
 }
 
-/// Runs dig in a network.
+/// Runs dig in a network namespace.
 fn dig(
     namespace: &NetworkNamespace,
     arguments: &[impl AsRef<OsStr> + Sync],
@@ -198,8 +188,7 @@ fn dig(
     namespace.enter(|| Ok(Command::new("dig").args(arguments).output()?))
 }
 
-/// Makes sure that a query was not answered at all: not by a refusal, not by a
-/// denial.
+/// Checks that dig timed out, instead of receiving REFUSED or NXDOMAIN.
 pub(super) fn ensure_silence(output: &Output) -> anyhow::Result<()> {
     let text = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.code() == Some(9), "{}: {text}", output.status);

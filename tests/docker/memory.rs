@@ -1,4 +1,4 @@
-//! What a thousand names cost.
+//! Tests of memory use with a thousand containers.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +17,7 @@ use super::fake::container;
 use super::server::HOST_IP;
 use super::server::ServerUnderTest;
 
-/// Everything that a server usually has.
+/// A Corefile with the directives of a typical server.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -35,10 +35,10 @@ const COREFILE: &str = "\
 }
 ";
 
-/// Names, one a container.
+/// The number of containers, each with one name.
 const NAMES: usize = 1_000;
 
-/// Variables of containers name some.
+/// A Corefile that reads names from the containers' environment variables.
 const VARIABLES: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -51,14 +51,13 @@ const VARIABLES: &str = "\
 }
 ";
 
-/// How long it may take until the names in variables of so many containers are there, for a
-/// build that is not optimized, on a busy machine.
+/// The time allowed for inspecting all containers, with a debug build on a busy machine.
 const INSPECTION_DEADLINE: Duration = Duration::from_secs(20);
 
-/// How many of their secrets may be left in memory that is free again.
+/// The maximum number of container secrets that may remain in freed memory.
 const MAX_LEFTOVER_SECRETS: usize = 30;
 
-/// Most that the names may take beside the program's code, in KiB.
+/// The limit on the server's anonymous memory, in KiB.
 const ANONYMOUS_KIB: u64 = 12 * 1024;
 
 #[test]
@@ -113,7 +112,7 @@ fn variables_of_a_thousand_containers_are_read_soon_and_secrets_not_kept() -> an
     Ok(())
 }
 
-/// How many of the secrets a process has in its memory.
+/// Counts the distinct test secrets in a process's writable memory.
 fn secrets_in_memory(pid: u32) -> anyhow::Result<usize> {
     let memory = File::open(format!("/proc/{pid}/mem"))?;
     let mut found = BTreeSet::new();
@@ -128,7 +127,7 @@ fn secrets_in_memory(pid: u32) -> anyhow::Result<usize> {
         let (from, to) = range.split_once('-').context("a range")?;
         let (from, to) = (u64::from_str_radix(from, 16)?, u64::from_str_radix(to, 16)?);
         let mut octets = vec![0; usize::try_from(to - from)?];
-        // Some of it can be read by nobody else.
+        // Some mappings cannot be read by another process.
         if memory.read_exact_at(&mut octets, from).is_err() {
             continue;
         }
@@ -143,5 +142,5 @@ fn secrets_in_memory(pid: u32) -> anyhow::Result<usize> {
     Ok(found.len())
 }
 
-/// Begins every secret.
+/// The prefix of every test secret.
 const SECRET: &str = "swordfish";

@@ -1,4 +1,4 @@
-//! The Corefile of a single node as people write it first.
+//! Tests with a typical first Corefile for a single node.
 
 use std::net::IpAddr;
 
@@ -17,7 +17,7 @@ use super::upstream::OUTSIDE;
 use super::upstream::PublicUpstream;
 use super::upstream::WWW;
 
-/// The file, but for ports and the address of the upstream.
+/// The Corefile, with placeholders for the ports and the upstream.
 const COREFILE: &str = "\
 .:DNS_PORT {
     # Custom docker-cluster plugin
@@ -52,20 +52,17 @@ const COREFILE: &str = "\
 }
 ";
 
-/// A container, the server and its upstream.
+/// A labeled container, the server under test and its upstream.
 struct SingleNodeFixture {
-    /// Has the names `app.ilude.com` and `api.ilude.com`.
+    /// The container with the names `app.ilude.com` and `api.ilude.com`.
     app: TestContainer,
-    /// The server.
     server: ServerUnderTest,
-    /// Its upstream.
     upstream: PublicUpstream,
 }
 
-// === impl Site ===
-
 impl SingleNodeFixture {
-    /// Starts everything, and waits until the names are there.
+    /// Starts everything and waits until the names resolve. Returns `None` if Docker is
+    /// unavailable.
     fn start() -> anyhow::Result<Option<Self>> {
         let Some(engine) = DockerEngine::local()? else {
             return Ok(None);

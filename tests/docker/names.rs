@@ -1,4 +1,4 @@
-//! Names that patterns make of what is known of a container anyway.
+//! Tests of names that `names` patterns derive from container metadata.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use super::server::ServerUnderTest;
 use super::server::ensure_no_data;
 use crate::support::portolan;
 
-/// Patterns, for the containers of one test.
+/// A Corefile with name patterns that apply only to this test's containers.
 const COREFILE: &str = "\
 .:DNS_PORT {
     hosts {
@@ -47,10 +47,10 @@ const COREFILE: &str = "\
 }
 ";
 
-/// A file of Traefik's.
+/// A Traefik file with one router.
 const EXTERNALS: &str = "http: {routers: {r: {rule: Host(`printer.lan`), service: s}}}\n";
 
-/// A service of Compose.
+/// A Compose file with one service.
 const COMPOSE_FILE: &str = "\
 services:
   db:
@@ -86,7 +86,7 @@ fn one_off_compose_container_has_no_name() -> anyhow::Result<()> {
     };
     let server = start("{service}.{project}.lan {container}.lan")?;
     project.compose(&["run", "-d", "--name", &format!("{}x", project.name()), "db"])?;
-    // What starts later is known first.
+    // Once a later container is served, the first one has been processed.
     let engine = DockerEngine::local()?.context("there was one")?;
     let last = engine.run(&[])?;
     server.await_host(&format!("{}.lan", last.name()))?;
@@ -197,7 +197,7 @@ fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Re
     own.await_addresses("both.lan", &[&shop, &blog])?;
     let warning = "write names {service}.{project}.lan";
     wait_for(|| (own.count_lines(warning) == 1).then_some(())).context("no warning")?;
-    // It was started first, and has looked.
+    // This server started first, so it has already seen both containers.
     ensure!(on_host.count_lines(warning) == 0, "{}", on_host.output());
     Ok(())
 }
@@ -212,7 +212,7 @@ fn names_of_a_stopped_container_can_stay_until_it_is_removed() -> anyhow::Result
     let name = format!("{}.lan", container.name());
     server.await_host(&name)?;
     container.stop()?;
-    // Another one finds it so.
+    // A server that starts later also serves the stopped container.
     let other = start("{container}.lan\nlinger until-removed")?;
     other.await_host(&name)?;
     pause(Duration::from_secs(6));
@@ -259,7 +259,7 @@ fn explicit_names_take_precedence_over_patterns() -> anyhow::Result<()> {
     labelled.remove()?;
     server.await_addresses("db.lan", &["192.0.2.1"])?;
 
-    // A wildcard hides no name that is there.
+    // A wildcard does not hide existing names.
     let _proxy = engine.run_named("*.lan")?;
     server.await_host("zz.lan")?;
     server.await_host("off.lan")?;
@@ -318,7 +318,7 @@ fn members_of_a_cluster_share_names_by_patterns() -> anyhow::Result<()> {
         launch(&corefile)
     };
     let here = member(ports[0], "names {container}.lan")?;
-    // It has no patterns of its own, and only that container's label counts there.
+    // This member has no patterns and reads a label that no container has.
     let there = member(ports[1], "label no.such.label")?;
     let container = engine.run(&[])?;
     let name = format!("{}.lan", container.name());
@@ -369,12 +369,12 @@ fn name_collision_between_projects_on_two_hosts_is_logged() -> anyhow::Result<()
     Ok(())
 }
 
-/// A server with these patterns, for containers of this test.
+/// Starts a server with `patterns`, restricted to this test's containers.
 pub(super) fn start(patterns: &str) -> anyhow::Result<ServerUnderTest> {
     launch(&COREFILE.replace("PATTERNS", patterns))
 }
 
-/// A server with this Corefile, for containers of this test.
+/// Starts a server with `corefile`, restricted to this test's containers.
 fn launch(corefile: &str) -> anyhow::Result<ServerUnderTest> {
     let corefile = corefile.replace("ONLY", &test_label());
     ServerUnderTest::launch(

@@ -1,4 +1,4 @@
-//! Networks of an engine, and containers in them.
+//! Docker networks, and containers attached to them.
 
 use std::time::Duration;
 
@@ -6,33 +6,27 @@ use super::engine::DockerEngine;
 use super::engine::IMAGE;
 use super::engine::test_label;
 
-/// A network that is removed in the end.
+/// A Docker network that is removed on drop.
 #[derive(Debug)]
 pub(super) struct DockerNetwork<'e> {
-    /// Its engine.
     engine: &'e DockerEngine,
-    /// Its name.
     pub(super) name: String,
 }
 
-/// A container with a network, which is removed in the end.
+/// A container with network access that is removed on drop.
 #[derive(Debug)]
 pub(super) struct NetworkedContainer<'e> {
-    /// Its engine.
     engine: &'e DockerEngine,
-    /// Its name.
     pub(super) name: String,
 }
 
-// === impl Network ===
-
 impl<'e> DockerNetwork<'e> {
-    /// A network of its own.
+    /// Creates a network whose name is unique to this test process.
     pub(super) fn new(engine: &'e DockerEngine, name: &str) -> anyhow::Result<Self> {
         Self::with(engine, name, &[])
     }
 
-    /// A network of its own, with these options.
+    /// Creates a network with additional `docker network create` options.
     pub(super) fn with(
         engine: &'e DockerEngine,
         name: &str,
@@ -43,7 +37,7 @@ impl<'e> DockerNetwork<'e> {
         Ok(Self { engine, name })
     }
 
-    /// Runs a container in it.
+    /// Runs a container attached to this network.
     pub(super) fn run(
         &self,
         name: &str,
@@ -53,8 +47,8 @@ impl<'e> DockerNetwork<'e> {
         NetworkedContainer::run(self.engine, name, &[&[&*network], options].concat())
     }
 
-    /// When the engine said that a container has entered or left it, for the last time
-    /// since `since`, as times since 1970.
+    /// Returns the time of the network's last `action` event since `since`. Times are relative to
+    /// the Unix epoch.
     pub(super) fn event(&self, action: &str, since: Duration) -> anyhow::Result<Duration> {
         self.engine
             .event(&format!("network={}", self.name), action, since)
@@ -67,10 +61,7 @@ impl Drop for DockerNetwork<'_> {
     }
 }
 
-// === impl Guest ===
-
 impl<'e> NetworkedContainer<'e> {
-    /// Runs a container.
     pub(super) fn run(
         engine: &'e DockerEngine,
         name: &str,
@@ -84,19 +75,19 @@ impl<'e> NetworkedContainer<'e> {
         Ok(Self { engine, name })
     }
 
-    /// What the server calls it.
+    /// Returns the container's DNS name under the pattern `{container}.lan`.
     pub(super) fn host(&self) -> String {
         format!("{}.lan", self.name)
     }
 
-    /// Enters a network, and has that address there.
+    /// Connects the container to `network` and returns its address there.
     pub(super) fn enter(&self, network: &DockerNetwork<'_>) -> anyhow::Result<String> {
         let connect = ["network", "connect", &network.name, &self.name];
         self.engine.docker(&connect)?;
         self.address(network)
     }
 
-    /// Its address in a network.
+    /// Returns the container's address in `network`.
     pub(super) fn address(&self, network: &DockerNetwork<'_>) -> anyhow::Result<String> {
         let format = format!(
             "{{{{(index .NetworkSettings.Networks \"{}\").IPAddress}}}}",

@@ -1,4 +1,4 @@
-//! A machine without Docker.
+//! Tests on a machine without Docker.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::upstream::OUTSIDE;
 use super::upstream::PublicUpstream;
 use crate::support::portolan;
 
-/// All three places that names come from.
+/// A Corefile with a hosts file, Docker and an upstream.
 const COREFILE: &str = "\
 .:DNS_PORT {
     hosts hosts.d/hosts {
@@ -35,7 +35,7 @@ const COREFILE: &str = "\
 }
 ";
 
-/// What is said about an engine that is not there.
+/// The log message for an unreachable engine.
 const CONNECT_ERROR: &str = "cannot connect to Docker daemon";
 
 #[test]
@@ -60,7 +60,7 @@ fn server_without_docker_answers_and_logs_the_error_once() -> anyhow::Result<()>
                 "{response:?}"
             );
         }
-        // Several attempts later.
+        // Wait for several connection attempts.
         pause(Duration::from_millis(3_500));
         let lines = server.count_lines("Docker daemon");
         ensure!(lines == 1, "said {lines} times:\n{}", server.output());
@@ -94,7 +94,8 @@ fn names_appear_as_soon_as_docker_starts() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts a server that looks for Docker at `socket`, and its upstream.
+/// Starts an upstream and a server that connects to Docker at `socket`, set either in `DOCKER_HOST`
+/// or in the Corefile.
 fn start(socket: &str, in_environment: bool) -> anyhow::Result<(ServerUnderTest, PublicUpstream)> {
     let upstream = PublicUpstream::start()?;
     let launch = portolan().file("hosts.d/hosts", "192.0.2.10 nas.example.org\n");

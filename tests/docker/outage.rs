@@ -1,4 +1,4 @@
-//! An engine that goes away and comes back.
+//! Tests of Docker Engine outages and recovery.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use super::latency::NamePoller;
 use super::restart::points_to_host;
 use super::server::ServerUnderTest;
 
-/// Names of stopped containers stay for a second, unknown names are denied.
+/// A Corefile with a linger time of one second and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -36,15 +36,15 @@ const COREFILE: &str = "\
 }
 ";
 
-/// How long after the engine's return its containers may be unknown.
+/// The longest time that a container's name may take to appear after the engine returns.
 const CATCH_UP: Duration = Duration::from_secs(1);
 
-/// How an engine goes.
+/// The way in which a test takes the engine down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ShutdownMode {
-    /// As it is told to.
+    /// Stopped gracefully.
     Stopped,
-    /// By force, with its socket left behind.
+    /// Killed, which leaves its socket behind.
     Killed,
 }
 
@@ -112,7 +112,7 @@ fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Resul
     dockerd.resume()?;
     dockerd.await_api()?;
     eprintln!("the engine was away for {:?}", start.elapsed());
-    // Longer than names linger.
+    // Wait longer than the linger time.
     pause(Duration::from_secs(6));
     load.stop().ensure_all_correct(1)
 }
@@ -137,9 +137,8 @@ fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
     server.await_host("new.example.org")
 }
 
-/// Ends an engine and starts it again after a while: names stay meanwhile, and
-/// are brought up to date as soon as it is back. Gives how long each container
-/// that was new was up, and the engine back, until its name was there.
+/// Takes an engine down for `time`, and checks that names stay during the outage and are updated
+/// afterwards. Returns the catch-up time of each container that started after the outage.
 fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>> {
     let Some(mut dockerd) = Dockerd::start(true)? else {
         return Ok(Vec::new());
@@ -149,7 +148,7 @@ fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>
     let dies = engine.run_named("dies.example.org")?;
     let label = |name: &str| format!("--label={}={name}", names_label());
     let late = engine.create(&[&label("late.example.org")])?;
-    // The engine starts it when it starts itself, and not before.
+    // The engine restarts this container only when the engine itself starts.
     let returns = engine.run(&["--restart=always", &label("returns.example.org")])?;
     returns.stop()?;
     let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", engine.host()))?;
@@ -191,7 +190,8 @@ fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>
     Ok(times)
 }
 
-/// How long a container was up, and the engine back, until its name was seen.
+/// Returns the time until a container's name was seen, measured from the container's start or the
+/// engine's return, whichever was later.
 fn catch_up(
     container: &TestContainer,
     since: Duration,

@@ -1,4 +1,4 @@
-//! Names that point to the containers themselves.
+//! Tests of names that resolve to a container's own address.
 
 use std::process::Command;
 
@@ -33,7 +33,7 @@ fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
     let address = own.enter(&second)?;
     server.await_addresses(&own.host(), &[&address])?;
 
-    // Who shares its network has its address.
+    // A container that shares another's network namespace has the same address.
     let network = format!("--network=container:{}", own.name);
     let guest = NetworkedContainer::run(&engine, "guest", &[&network])?;
     server.await_addresses(&guest.host(), &[&address])?;
@@ -41,7 +41,7 @@ fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {
     let on_host = NetworkedContainer::run(&engine, "host", &["--network=host"])?;
     server.await_host(&on_host.host())?;
 
-    // While it is stopped, another one takes its address.
+    // While the container is stopped, another one takes its address.
     engine.docker(&["stop", "-t", "0", &own.name])?;
     let other = second.run("other", &["--label=portolan.target=host"])?;
     server.await_host(&other.host())?;
@@ -69,7 +69,7 @@ fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::R
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    // The engine gives an address that is asked for only where the network has a range.
+    // Docker accepts `--ip` only in networks with an explicit subnet.
     let range = format!("--subnet={}.0/29", subnet());
     let network = DockerNetwork::with(&engine, "t", &[&range])?;
     let server = start("{container}.lan\ntarget container\nlinger 1h")?;
@@ -77,7 +77,7 @@ fn lingering_address_is_withdrawn_when_another_container_takes_it() -> anyhow::R
     let address = left.address(&network)?;
     server.await_addresses(&left.host(), &[&address])?;
     engine.docker(&["stop", "-t", "0", &left.name])?;
-    // Another one that does not get it changes nothing: the first may be restarted.
+    // A container with a different address changes nothing, because the first may still restart.
     let other = network.run("other", &[&format!("--ip={}.6", subnet())])?;
     server.await_addresses(&other.host(), &[&other.address(&network)?])?;
     server.await_addresses(&left.host(), &[&address])?;
@@ -115,7 +115,7 @@ fn names_can_point_into_a_macvlan_network() -> anyhow::Result<()> {
 fn missing_container_address_is_logged_once() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
-    // As in a macvlan network where a DHCP server gives the addresses.
+    // This simulates a macvlan network whose addresses come from DHCP.
     let leased = |id: &str| FakeContainer::new(id, "a", "b").in_network("lan", "");
     engine.control().put(leased("c1"));
     let server = ServerUnderTest::start(&format!(
@@ -135,18 +135,18 @@ fn missing_container_address_is_logged_once() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// An interface that leads to another one of this machine, and is removed in the end.
+/// A veth interface that is deleted on drop.
 struct VethLink(String);
 
 impl VethLink {
-    /// One that no other test has.
+    /// Creates an interface whose name is unique to this test process.
     fn new() -> anyhow::Result<Self> {
         let link = Self(format!("pt{}", std::process::id()));
         link.run(&["add", &link.0, "up", "type", "veth"])?;
         Ok(link)
     }
 
-    /// Does something to it.
+    /// Runs `ip link` with `arguments`.
     fn run(&self, arguments: &[&str]) -> anyhow::Result<()> {
         let status = Command::new("ip").arg("link").args(arguments).status()?;
         ensure!(status.success(), "ip link {arguments:?}: {}", self.0);
@@ -160,7 +160,7 @@ impl Drop for VethLink {
     }
 }
 
-/// The beginning of a range of addresses that no other test has.
+/// Returns the first three octets of a subnet that is unique to this test process.
 fn subnet() -> String {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     format!("10.{high}.{low}")

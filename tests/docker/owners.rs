@@ -1,4 +1,4 @@
-//! Names that several containers have.
+//! Tests of names that several containers share.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use super::engine::names_label;
 use super::server::ServerUnderTest;
 use super::server::addresses;
 
-/// Names of stopped containers stay for a second, unknown names are denied.
+/// A Corefile with a linger time of one second and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -90,7 +90,7 @@ fn container_that_returns_within_the_linger_time_keeps_its_name() -> anyhow::Res
     server.await_host("app.example.org")?;
     app.stop()?;
     app.start()?;
-    // The timer of the stop must not hit the container that runs again.
+    // The linger timer from the stop must not remove the restarted container.
     pause(Duration::from_secs(4));
     server.await_host("app.example.org")
 }

@@ -1,4 +1,4 @@
-//! The events of Podman, which differ from those of Docker.
+//! Tests with Podman's events, which differ from Docker's.
 
 use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;

@@ -1,4 +1,4 @@
-//! Started as root: what is left of that once the ports are open.
+//! Tests that a server started as root drops its privileges after binding its ports.
 
 use std::fs;
 use std::fs::Permissions;
@@ -24,14 +24,14 @@ use super::server::addresses;
 use crate::support::needs_root;
 use crate::support::portolan;
 
-/// Where the servers of this file listen: addresses that nobody else has, on
-/// ports that take a privilege.
+/// The initial listening address: a loopback address that no other test uses, with a privileged
+/// port.
 const FIRST: &str = "127.86.1.1:54";
 
 /// The address that a reload adds.
 const SECOND: &str = "127.86.1.1:55";
 
-/// A server block for the address of the fake engine's containers.
+/// A server block that serves the fake engine's containers.
 const BLOCK: &str = "\
 .:PORT {
     bind 127.86.1.1
@@ -72,14 +72,14 @@ fn all_threads_drop_root_and_keep_only_net_bind_service() -> anyhow::Result<()> 
     ensure_unprivileged(&process)?;
     await_host(FIRST, "early.example")?;
 
-    // The engine is found again without root: by the group of its socket.
+    // Reconnecting works without root, through the socket's group.
     engine.control().cut_events("");
     engine
         .control()
         .run(FakeContainer::new("c2", "names", "late.example"));
     await_host(FIRST, "late.example")?;
 
-    // A further privileged port, of a file that the new user may read.
+    // A reload binds another privileged port. The new user can read the Corefile.
     let both = BLOCK.replace("PORT", "54") + &BLOCK.replace("PORT", "55");
     fs::write(process.directory().join("Corefile"), both)?;
     process.signal(Signal::SIGUSR1)?;
@@ -117,7 +117,7 @@ fn paths_that_the_new_user_cannot_open_are_logged_at_startup() -> anyhow::Result
     {
         let closed = start(&engine.host())?;
         closed.wait_for_line("not open to user 54321")?;
-        // Its group is root's, and of no use.
+        // The socket's group is root, so joining it would not help.
         closed.wait_for_line("\"groups\":\"[]\"")?;
         closed.wait_for_line("a reload will fail")?;
     }
@@ -158,7 +158,7 @@ fn a_user_that_does_not_exist_is_an_error_at_the_start() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks that every thread is user 54321, with no privilege but the one.
+/// Checks that every thread runs as user 54321 with no capability but `NET_BIND_SERVICE`.
 fn ensure_unprivileged(process: &TestProcess) -> anyhow::Result<()> {
     const NET_BIND_SERVICE: u64 = 1 << 10;
     let statuses = statuses(process)?;
@@ -180,12 +180,12 @@ fn ensure_unprivileged(process: &TestProcess) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What the kernel says about every thread.
+/// Returns the `/proc` status file of each thread.
 fn statuses(process: &TestProcess) -> anyhow::Result<Vec<String>> {
     let tasks = format!("/proc/{}/task", process.pid());
     let mut statuses = Vec::new();
     for task in fs::read_dir(tasks)? {
-        // A thread may end meanwhile.
+        // A thread may exit in the meantime.
         if let Ok(status) = fs::read_to_string(task?.path().join("status")) {
             statuses.push(status);
         }
@@ -193,7 +193,7 @@ fn statuses(process: &TestProcess) -> anyhow::Result<Vec<String>> {
     Ok(statuses)
 }
 
-/// A line of what the kernel says.
+/// Returns the value of a field in a `/proc` status file.
 fn field<'a>(status: &'a str, name: &str) -> anyhow::Result<&'a str> {
     let value = status
         .lines()
@@ -201,7 +201,7 @@ fn field<'a>(status: &'a str, name: &str) -> anyhow::Result<&'a str> {
     Ok(value.with_context(|| format!("no {name}"))?.trim())
 }
 
-/// Waits until a name points to the host of [`BLOCK`].
+/// Waits until `name` resolves to the `host_ip` of [`BLOCK`].
 fn await_host(server: &str, name: &str) -> anyhow::Result<()> {
     let server: SocketAddr = server.parse()?;
     let found = wait_for(|| {
@@ -212,7 +212,7 @@ fn await_host(server: &str, name: &str) -> anyhow::Result<()> {
     found.with_context(|| format!("{server} does not answer {name}"))
 }
 
-/// A directory that everybody may look into.
+/// Creates a world-readable temporary directory.
 fn open_directory() -> anyhow::Result<TempDir> {
     let directory = TempDir::new()?;
     let path: &Path = directory.path();

@@ -1,4 +1,4 @@
-//! A compose file at work on the engine of this machine.
+//! A Compose project on the machine's own engine.
 
 use std::process::Command;
 
@@ -11,7 +11,7 @@ use super::engine::IMAGE;
 use super::engine::test_label;
 use crate::support::needs;
 
-/// What each service is in a test, whatever its file says: a container that does nothing.
+/// The override that replaces each service with an idle container.
 const SERVICE: &str = "
   SERVICE:
     image: IMAGE
@@ -20,21 +20,19 @@ const SERVICE: &str = "
       TEST_LABEL
 ";
 
-/// A project of Compose that is removed in the end.
+/// A Compose project that is removed on drop.
 pub(super) struct ComposeProject {
-    /// Has its file.
+    /// The directory with the Compose files.
     directory: TempDir,
-    /// Its name, which no other test has.
+    /// The project name, which is unique across tests.
     name: String,
-    /// The port that it may publish.
+    /// A free port, passed to the Compose file as `HTTP_PORT`.
     port: u16,
 }
 
-// === impl Project ===
-
 impl ComposeProject {
-    /// The project of a compose file, without containers; nothing if this machine cannot
-    /// have one. Its images are not needed.
+    /// Creates a project from a Compose file without starting it. The file's images are not needed.
+    /// Returns `None` if Docker or Compose is unavailable.
     pub(super) fn new(name: &str, file: &str) -> anyhow::Result<Option<Self>> {
         if !needs(&["docker-compose"]) || DockerEngine::local()?.is_none() {
             return Ok(None);
@@ -62,12 +60,11 @@ impl ComposeProject {
         Ok(Some(project))
     }
 
-    /// Its name.
     pub(super) fn name(&self) -> &str {
         &self.name
     }
 
-    /// The command line of Compose.
+    /// Returns a `docker-compose` command for this project.
     pub(super) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("docker-compose");
         let directory = self.directory.path();
@@ -77,7 +74,7 @@ impl ComposeProject {
         command
     }
 
-    /// Runs Compose. Gives what it says.
+    /// Runs `docker-compose` and returns its stdout.
     pub(super) fn compose(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let output = self.command(arguments).output()?;
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -93,7 +90,7 @@ impl Drop for ComposeProject {
     fn drop(&mut self) {
         drop(self.compose(&["down", "-t", "0", "--remove-orphans"]));
         let engine = DockerEngine::local();
-        // Containers for one command may be left.
+        // A one-off container may be left over.
         if let Ok(Some(engine)) = engine {
             let _ = engine.docker(&["rm", "-f", &format!("{}x", self.name)]);
         }

@@ -1,5 +1,4 @@
-//! An engine behind a proxy that lets nothing but reading through, as
-//! deploy/compose/socket-proxy.yml has one.
+//! Tests with the engine behind a read-only socket proxy, as in `deploy/compose/socket-proxy.yml`.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -20,8 +19,7 @@ use super::engine::DockerEngine;
 use super::server::ServerUnderTest;
 use crate::support::needs;
 
-/// What the proxy lets through: the rules of the image in the compose file, with
-/// its `CONTAINERS=1` and `POST=0`.
+/// HAProxy rules equivalent to those of the proxy image with `CONTAINERS=1` and `POST=0`.
 const RULES: &str = "\
 global
     log stdout format raw local0
@@ -46,7 +44,7 @@ backend engine
     server engine /var/run/docker.sock
 ";
 
-/// An engine is reached through the proxy only.
+/// A Corefile that reaches the engine only through the proxy.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -59,20 +57,16 @@ const COREFILE: &str = "\
 }
 ";
 
-/// A proxy that ends with the test.
+/// An HAProxy process in front of the Docker socket. It is killed on drop.
 struct SocketProxy {
-    /// The process.
     child: Child,
-    /// Where it listens.
     port: u16,
-    /// Its rules and what it logs.
+    /// The directory with its configuration and log.
     directory: TempDir,
 }
 
-// === impl Proxy ===
-
 impl SocketProxy {
-    /// Starts one in front of the engine of this machine.
+    /// Starts a proxy in front of the machine's engine.
     fn start() -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let port = free_port();
@@ -95,13 +89,12 @@ impl SocketProxy {
         Ok(proxy)
     }
 
-    /// What it logged.
     fn log(&self) -> String {
         let path: PathBuf = self.directory.path().join("log");
         fs::read_to_string(path).unwrap_or_default()
     }
 
-    /// Its command line.
+    /// Returns a Docker CLI client that connects through the proxy.
     fn engine(&self) -> DockerEngine {
         DockerEngine::at(&format!("tcp://127.0.0.1:{}", self.port))
     }
@@ -134,7 +127,7 @@ fn read_only_socket_proxy_is_sufficient() -> anyhow::Result<()> {
     ensure!(log.contains("/containers/"), "{log}");
     ensure!(!log.contains(" 403 "), "{log}");
 
-    // It does forbid what the server does not need.
+    // Check that the proxy really forbids writes.
     let forbidden = proxy
         .engine()
         .docker(&["rm", "--force", started_later.name()]);

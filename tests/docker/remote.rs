@@ -1,4 +1,4 @@
-//! An engine that is reached over TLS, as the Docker client would.
+//! Tests of connecting to an engine over TLS, configured like the Docker CLI.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::machine::SimulatedLan;
 use crate::support::portolan;
 
-/// No engine is named: the environment has it.
+/// A Corefile without `docker_socket`, so that `DOCKER_HOST` applies.
 const COREFILE: &str = "\
 .:54 {
     docker-cluster {
@@ -57,21 +57,21 @@ fn docker_variables_configure_a_tls_connection() -> anyhow::Result<()> {
     let output = || process.lines().join("\n");
     site.await_answer(server, "app.example.org", "192.168.16.61")
         .with_context(output)?;
-    // By an event, as the first by the list.
+    // This name arrives through an event, whereas the first came from the initial list.
     let _late = machine
         .engine()
         .run_labelled(&[("names", "late.example.org")])?;
     site.await_answer(server, "late.example.org", "192.168.16.61")
         .with_context(output)?;
 
-    // An engine that nobody vouches for is not spoken to.
+    // An engine with an untrusted certificate is rejected.
     let stranger = start(&theirs, &COREFILE.replace(":54", ":55"))?;
     let line = stranger.wait_for_line("cannot connect to Docker daemon")?;
     ensure!(line.contains("certificate"), "{line}");
     Ok(())
 }
 
-/// Writes the certificates of an engine and of its client.
+/// Writes a CA certificate, and certificates and keys for an engine and its client.
 fn write_certificates(directory: &TempDir) -> anyhow::Result<()> {
     let authority = TestAuthority::new()?;
     let server = authority.issue(&["127.0.0.1"], CertificateValidity::Current)?;

@@ -1,4 +1,4 @@
-//! What an engine is asked: no more than it takes, whatever names containers.
+//! Tests that the server sends no unnecessary requests to the engine, however containers are named.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -15,10 +15,10 @@ use super::fake::container;
 use super::server::ServerUnderTest;
 use crate::support::portolan;
 
-/// Names the server of the first release.
+/// The environment variable with the path to the first release's binary.
 pub(super) const OLD_SERVER: &str = "PORTOLAN_OLD_MEMBER";
 
-/// Names from labels, and perhaps more.
+/// A Corefile with names from labels. `MORE` is a placeholder for additional properties.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -31,9 +31,9 @@ const COREFILE: &str = "\
 }
 ";
 
-/// What is asked of an engine where containers start, are restarted, renamed, frozen and
-/// removed: its containers, and then one of them after a death, for it may be about to be
-/// started again, and one that has no label, for some engines leave them out.
+/// The paths that the server requests while containers start, restart, are renamed, paused and
+/// removed. It inspects a container after it dies, since it may be restarting, and when an event
+/// has no labels, since some engines omit them.
 const EXPECTED_PATHS: [&str; 7] = [
     "/_ping",
     "/containers/json",
@@ -49,7 +49,7 @@ fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
     let plain = record_requests(portolan(), "")?;
     let paths: Vec<&str> = plain.iter().filter_map(|it| it.split(' ').next()).collect();
     ensure!(paths == EXPECTED_PATHS, "{plain:#?}");
-    // Containers without a label have names then: they are not asked for.
+    // With patterns, containers without labels have names and need no inspection.
     let named = record_requests(portolan(), "names {service}.{project}.lan {container}.lan")?;
     let is_unnamed = |question: &&String| question.contains("unnamed");
     let expected: Vec<&String> = plain.iter().filter(|it| !is_unnamed(it)).collect();
@@ -64,19 +64,19 @@ fn names_that_need_no_inspection_cost_no_request() -> anyhow::Result<()> {
 #[test]
 fn first_release_sends_the_same_requests_except_for_restarts() -> anyhow::Result<()> {
     let Some(old) = env::var_os(OLD_SERVER) else {
-        // Nor does CI have one.
+        // CI does not have that binary either.
         eprintln!("skipped: needs {OLD_SERVER}: just old-member");
         return Ok(());
     };
     let old = record_requests(ProcessBuilder::new(old), "")?;
     let mut new = record_requests(portolan(), "")?;
-    // It does not know that a container is about to be started again.
+    // The first release does not check whether a container is restarting.
     new.retain(|question| !question.contains("/named/") && !question.contains("/last/"));
     let new = new.iter();
     let new: BTreeSet<String> = new
         .map(|it| it.replace("%2C%22restarting%22", ""))
         .collect();
-    // The order of words in a filter means nothing.
+    // The order within a filter is irrelevant.
     let sorted = |questions: &BTreeSet<String>| -> BTreeSet<Vec<String>> {
         let words = |question: &String| {
             let words = question.split(['%', ' ']).map(str::to_owned);
@@ -90,8 +90,8 @@ fn first_release_sends_the_same_requests_except_for_restarts() -> anyhow::Result
     Ok(())
 }
 
-/// What a server asks an engine whose containers come and go, with more lines in its
-/// directive.
+/// Runs a server with the properties `more` while containers change, and returns the distinct
+/// requests that it sent to the engine.
 fn record_requests(server: ProcessBuilder, more: &str) -> anyhow::Result<BTreeSet<String>> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
@@ -112,6 +112,6 @@ fn record_requests(server: ProcessBuilder, more: &str) -> anyhow::Result<BTreeSe
     server.await_host("last.example.org")?;
     control.stop("last");
     pause(Duration::from_millis(500));
-    // How often depends on what comes first.
+    // The number of repetitions depends on timing, so return a set.
     Ok(engine.request_log().into_iter().collect())
 }

@@ -1,4 +1,4 @@
-//! Containers that go away for a moment.
+//! Tests of containers that are briefly unavailable.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::server::HOST_IP;
 use super::server::ServerUnderTest;
 use super::upstream::PublicUpstream;
 
-/// Names that are not there come from the upstream, with another address.
+/// A Corefile that forwards unknown names, which then resolve to a different address.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -51,8 +51,8 @@ fn a_stop_and_a_start_soon_after_lose_no_query_timing() -> anyhow::Result<()> {
 
 #[test]
 fn recreated_container_loses_no_query_timing() -> anyhow::Result<()> {
-    // Longer than names linger: the old container must not take the name of
-    // the new one along.
+    // Run longer than the linger time: the old container's expiry must not remove the new
+    // container's name.
     under_load(Duration::from_secs(8), |engine, app| {
         app.remove()?;
         let _new = engine.run_named("app.example.org")?;
@@ -63,7 +63,7 @@ fn recreated_container_loses_no_query_timing() -> anyhow::Result<()> {
 
 #[test]
 fn a_frozen_container_keeps_its_names_timing() -> anyhow::Result<()> {
-    // Longer than names linger.
+    // Run longer than the linger time.
     under_load(Duration::from_secs(8), |_, app| {
         app.pause()?;
         pause(Duration::from_secs(6));
@@ -71,8 +71,8 @@ fn a_frozen_container_keeps_its_names_timing() -> anyhow::Result<()> {
     })
 }
 
-/// Does something to a container while its name is asked for 50 times a
-/// second, and checks that every answer is there and right.
+/// Applies `disturb` to a container under a load of 50 queries/s, and checks that every query is
+/// answered correctly.
 fn under_load(
     duration: Duration,
     disturb: impl FnOnce(&DockerEngine, &TestContainer) -> anyhow::Result<()>,
@@ -95,7 +95,7 @@ fn under_load(
     load.wait().ensure_all_correct(1)
 }
 
-/// Whether an answer says that a name points to the host.
+/// Checks that an answer contains exactly the host's address.
 pub(super) fn points_to_host(_name: &str, answer: &LoadResponse) -> Result<(), String> {
     match (answer.rcode, answer.addresses.as_slice()) {
         (ResponseCode::NoError, [IpAddr::V4(HOST_IP)]) => Ok(()),

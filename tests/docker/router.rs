@@ -1,5 +1,5 @@
-//! dnsmasq in front, as the EdgeRouter has it: every name is resolved, while
-//! containers are restarted.
+//! Tests with dnsmasq in front of the server, as on an EdgeRouter. Every name must resolve while
+//! containers restart.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -32,7 +32,7 @@ use crate::dns::router::DnsmasqRouter;
 use crate::support::needs;
 use crate::support::portolan;
 
-/// Names that are no containers come from upstream.
+/// A Corefile that forwards all names other than those of containers.
 const FORWARDS: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -48,8 +48,8 @@ const FORWARDS: &str = "\
 }
 ";
 
-/// The file that Joyride ships, but for ports and paths: what is no container
-/// has no answer, and the router has to ask others at the same time.
+/// Joyride's default Corefile with other ports and paths. It drops queries for unknown names, so
+/// the router must query other servers in parallel.
 const JOYRIDE: &str = "\
 .:DNS_PORT {
     hosts hosts.d/hosts {
@@ -73,23 +73,23 @@ const JOYRIDE: &str = "\
 }
 ";
 
-/// The name that is not ours.
+/// A name that only the public zone has.
 const WWW: &str = "www.ilude.com";
 
-/// Where the public has it.
+/// The public address of `WWW`.
 const PAGES: Ipv4Addr = Ipv4Addr::new(185, 199, 108, 153);
 
-/// How many queries there are for that name, and how many for containers.
+/// The number of queries for `WWW`, and also the number for container names.
 const QUERIES: u32 = 1000;
 
-/// Queries a second.
+/// The query rate, in queries per second.
 const RATE: u32 = 200;
 
-/// How many restarts there have to be meanwhile.
+/// The minimum number of container restarts during the load.
 const MIN_RESTARTS: usize = 5;
 
-/// How long the public takes to answer: longer than a machine that is busy
-/// with containers hesitates to run a server.
+/// The latency of the public upstream. It exceeds the scheduling delays on a machine that is busy
+/// with containers.
 const PUBLIC_LATENCY: Duration = Duration::from_millis(500);
 
 #[test]
@@ -102,8 +102,8 @@ fn router_with_all_servers_resolves_every_query_timing() -> anyhow::Result<()> {
     under_restarts(FORWARDS, &["--all-servers"], Duration::ZERO)
 }
 
-/// As people have it who come from Joyride: the public is asked for the zone
-/// too, and knows no containers.
+/// The usual Joyride setup: the router also sends the zone's queries to a public server, which has
+/// no container names.
 #[test]
 fn router_that_also_queries_a_public_server_resolves_every_query_timing() -> anyhow::Result<()> {
     let further = ["--all-servers", "--server=/ilude.com/127.0.0.1#PUBLIC"];
@@ -113,9 +113,8 @@ fn router_that_also_queries_a_public_server_resolves_every_query_timing() -> any
     Ok(())
 }
 
-/// Asks a router for a name of the public and for those of containers, which
-/// are restarted all the time. The router caches nothing: each query is put to
-/// the server.
+/// Queries a router for a public name and for container names while the containers keep restarting.
+/// The router's cache is disabled, so every query reaches the server.
 #[expect(clippy::print_stderr, reason = "figures for whoever runs the test")]
 fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::Result<()> {
     let Some(engine) = DockerEngine::local()? else {
@@ -172,7 +171,7 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
     Ok(())
 }
 
-/// Asks for all names, [`WWW`] every other time.
+/// Runs a load that alternates between [`WWW`] and the container names.
 fn run_load(router: SocketAddr, names: &[String]) -> anyhow::Result<LoadReport> {
     let time = Duration::from_secs(u64::from(2 * QUERIES / RATE));
     let mut plan = LoadPlan::new(WWW, RATE, time);
@@ -183,7 +182,7 @@ fn run_load(router: SocketAddr, names: &[String]) -> anyhow::Result<LoadReport> 
     Ok(LoadGenerator::start(router, &plan, check_answer)?.wait())
 }
 
-/// What a name has to be answered with.
+/// Checks that an answer has the expected address for `name`.
 fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
     let expected = if name == WWW { PAGES } else { HOST_IP };
     match (answer.rcode, answer.addresses.as_slice()) {
@@ -192,8 +191,8 @@ fn check_answer(name: &str, answer: &LoadResponse) -> Result<(), String> {
     }
 }
 
-/// Does something while containers are restarted one after another; how often
-/// that was.
+/// Runs `work` while restarting the containers in turn. Returns its result and the number of
+/// restarts.
 fn restarting<T>(
     containers: &[TestContainer],
     work: impl FnOnce() -> anyhow::Result<T>,
@@ -208,7 +207,7 @@ fn restarting<T>(
                 }
                 container.restart()?;
                 count += 1;
-                // The engine is not to be the only one who works.
+                // Leave some CPU time for other processes.
                 pause(Duration::from_millis(20));
             }
             Ok(count)
@@ -220,7 +219,7 @@ fn restarting<T>(
     })
 }
 
-/// What the public says: it has one name of the zone, and no container's.
+/// The public upstream's script: it resolves `WWW` and denies all other names.
 fn answer(query: &ReceivedQuery, delay: Duration) -> UpstreamAction {
     let reply = ReplyBuilder::to(query);
     let reply = match (query.qname.to_string().as_str(), query.qtype) {

@@ -1,4 +1,4 @@
-//! The server under test, with ports of its own, and what it is asked.
+//! The server under test, with its own ports and helpers to query it.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -22,43 +22,34 @@ use super::engine::names_label;
 use crate::observe::http::get;
 use crate::support::portolan;
 
-/// Where names point unless a container says otherwise.
+/// The default address of container names.
 pub(super) const HOST_IP: Ipv4Addr = Ipv4Addr::new(192, 168, 16, 61);
 
-/// A server under test.
+/// A running Portolan process with its DNS address and admin ports.
 #[derive(Debug)]
 pub(super) struct ServerUnderTest {
-    /// The process.
     process: TestProcess,
-    /// Where it answers.
     dns: SocketAddr,
-    /// Where its admin endpoints are.
     admin: AdminPorts,
 }
 
-/// The ports of admin endpoints.
+/// The ports of the `health`, `ready` and `prometheus` endpoints.
 #[derive(Clone, Copy, Debug)]
 struct AdminPorts {
-    /// Of `health`.
     health: u16,
-    /// Of `ready`.
     ready: u16,
-    /// Of `prometheus`.
     metrics: u16,
 }
 
-// === impl Server ===
-
 impl ServerUnderTest {
-    /// Starts a server and waits until it listens. In the Corefile, the words
-    /// `DNS_PORT`, `HEALTH_PORT`, `READY_PORT` and `METRICS_PORT` stand for
-    /// ports, `NAMES_LABEL` for the label with the names of this test's
-    /// containers.
+    /// Starts a server and waits until it listens. In the Corefile, `DNS_PORT`, `HEALTH_PORT`,
+    /// `READY_PORT` and `METRICS_PORT` are replaced with free ports, and `NAMES_LABEL` with this
+    /// test's name label.
     pub(super) fn start(corefile: &str) -> anyhow::Result<Self> {
         Self::launch(portolan(), corefile)
     }
 
-    /// As [`Self::start`], with an environment or files.
+    /// Starts a server like [`Self::start`], with the environment and files of `launch`.
     pub(super) fn launch(launch: ProcessBuilder, corefile: &str) -> anyhow::Result<Self> {
         let server = Self::spawn(launch, corefile)?;
         wait_for(|| TcpStream::connect(server.dns).ok())
@@ -66,7 +57,7 @@ impl ServerUnderTest {
         Ok(server)
     }
 
-    /// As [`Self::launch`], without waiting.
+    /// Starts a server like [`Self::launch`], without waiting until it listens.
     pub(super) fn spawn(launch: ProcessBuilder, corefile: &str) -> anyhow::Result<Self> {
         let admin = AdminPorts {
             health: free_port(),
@@ -88,38 +79,36 @@ impl ServerUnderTest {
         })
     }
 
-    /// The process.
     pub(super) fn process(&self) -> &TestProcess {
         &self.process
     }
 
-    /// Where it answers.
     pub(super) fn dns(&self) -> SocketAddr {
         self.dns
     }
 
-    /// Asks over UDP.
+    /// Returns a UDP client.
     pub(super) fn udp(&self) -> DnsClient {
         DnsClient::udp(self.dns)
     }
 
-    /// Asks over TCP.
+    /// Returns a TCP client.
     pub(super) fn tcp(&self) -> DnsClient {
         DnsClient::tcp(self.dns)
     }
 
-    /// Everything it wrote.
+    /// Returns the server's output so far.
     pub(super) fn output(&self) -> String {
         self.process.lines().join("\n")
     }
 
-    /// How many of its lines contain `text`.
+    /// Counts the output lines that contain `text`.
     pub(super) fn count_lines(&self, text: &str) -> usize {
         let lines = self.process.lines();
         lines.iter().filter(|line| line.contains(text)).count()
     }
 
-    /// The addresses of a name, sorted; none unless it answers NOERROR.
+    /// Returns the sorted IPv4 addresses of `name`, or none if the rcode is not NOERROR.
     pub(super) fn addresses(&self, name: &str) -> anyhow::Result<Vec<IpAddr>> {
         let response = self.udp().query(name, RecordType::A)?;
         if response.metadata.response_code != ResponseCode::NoError {
@@ -130,7 +119,7 @@ impl ServerUnderTest {
         Ok(addresses)
     }
 
-    /// Waits until a name has these addresses.
+    /// Waits until `name` resolves to `expected`.
     pub(super) fn await_addresses(&self, name: &str, expected: &[&str]) -> anyhow::Result<()> {
         let expected = ips(expected)?;
         let mut last = None;
@@ -146,12 +135,12 @@ impl ServerUnderTest {
         })
     }
 
-    /// Waits until a name points to the host.
+    /// Waits until `name` resolves to `HOST_IP`.
     pub(super) fn await_host(&self, name: &str) -> anyhow::Result<()> {
         self.await_addresses(name, &[&HOST_IP.to_string()])
     }
 
-    /// Waits until a name is answered with a response code and nothing else.
+    /// Waits until a query for `name` gets the rcode `expected` and no answer records.
     pub(super) fn await_rcode(&self, name: &str, expected: ResponseCode) -> anyhow::Result<()> {
         let found = wait_for(|| {
             let response = self.udp().query(name, RecordType::A).ok()?;
@@ -161,35 +150,34 @@ impl ServerUnderTest {
         found.with_context(|| format!("{name} is not answered {expected}\n{}", self.output()))
     }
 
-    /// Status and body of `/health`.
+    /// Returns the status and body of `/health`.
     pub(super) fn health(&self) -> anyhow::Result<(u16, String)> {
         get(self.admin.health, "/health")
     }
 
-    /// The port of its health endpoint.
     pub(super) fn health_port(&self) -> u16 {
         self.admin.health
     }
 
-    /// Status and body of `/ready`.
+    /// Returns the status and body of `/ready`.
     pub(super) fn ready(&self) -> anyhow::Result<(u16, String)> {
         get(self.admin.ready, "/ready")
     }
 
-    /// All metrics, as they are shown.
+    /// Returns the body of `/metrics`.
     pub(super) fn metrics(&self) -> anyhow::Result<String> {
         let (status, body) = get(self.admin.metrics, "/metrics")?;
         ensure!(status == 200, "/metrics: {status}");
         Ok(body)
     }
 
-    /// The sum of the series of a metric that have all of these labels.
+    /// Returns the sum of the series of a metric that have all of `labels`.
     pub(super) fn metric(&self, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
         exposition::sum(&self.metrics()?, name, labels)
     }
 }
 
-/// The addresses of an answer, in order.
+/// Returns the addresses in the answer section, in order.
 pub(super) fn addresses(response: &Message) -> Vec<IpAddr> {
     let address = |data: &RData| match data {
         RData::A(address) => Some(IpAddr::V4(address.0)),
@@ -203,7 +191,7 @@ pub(super) fn addresses(response: &Message) -> Vec<IpAddr> {
         .collect()
 }
 
-/// Addresses as written, sorted.
+/// Parses and sorts IP addresses.
 pub(super) fn ips(texts: &[&str]) -> anyhow::Result<Vec<IpAddr>> {
     let mut ips = texts
         .iter()
@@ -216,8 +204,7 @@ pub(super) fn ips(texts: &[&str]) -> anyhow::Result<Vec<IpAddr>> {
     Ok(ips)
 }
 
-/// Checks that a response says NODATA: the name is ours and has nothing of
-/// the kind (RFC 2308 §2.2).
+/// Checks that a response is an authoritative NODATA with a SOA record (RFC 2308 §2.2).
 pub(super) fn ensure_no_data(response: &Message) -> anyhow::Result<()> {
     let [authority] = response.authorities.as_slice() else {
         anyhow::bail!("not one authority record: {response:?}");

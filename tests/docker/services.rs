@@ -1,4 +1,4 @@
-//! Services of a fake swarm: what their labels say, and what managers do now and then.
+//! Tests of Swarm services on a fake engine: their labels, and temporary manager failures.
 
 use std::net::TcpListener;
 
@@ -15,19 +15,18 @@ use crate::observe::http::get;
 use crate::publish::fixture::eventually;
 use crate::publish::mock::MockProviders;
 
-/// A label that holds names.
 const LABEL: &str = "coredns.host.name";
 
-/// The name that most services here have.
+/// The name that most test services use.
 const APP: &str = "app.example.org";
 
-/// What a worker says.
+/// The HTTP error that a worker node returns for service requests.
 const WORKER: (u16, &str) = (
     503,
     "This node is not a swarm manager. Worker nodes can't be used",
 );
 
-/// What a manager without a quorum says.
+/// The HTTP error that a manager without a quorum returns.
 const NO_LEADER: (u16, &str) = (500, "The swarm does not have a leader.");
 
 #[test]
@@ -243,7 +242,7 @@ fn a_changed_check_replaces_the_one_before() -> anyhow::Result<()> {
     server.await_addresses(APP, &["127.0.0.1", "192.168.16.61"])
 }
 
-/// Starts a server with `swarm`, further properties and further directives.
+/// Starts a server with `swarm` enabled and additional `properties` and `directives`.
 fn start(
     engine: &FakeEngine,
     properties: &str,
@@ -267,12 +266,12 @@ fn start(
     ))
 }
 
-/// A service whose label has its name below `example.org`.
+/// Returns a service labeled `NAME.example.org`.
 fn service(name: &str) -> FakeService {
     FakeService::new(name, LABEL, &format!("{name}.example.org"))
 }
 
-/// How often an engine was asked for services.
+/// Counts the `/services` requests that the engine has received.
 fn lists(engine: &FakeEngine) -> usize {
     engine
         .request_log()
@@ -281,7 +280,7 @@ fn lists(engine: &FakeEngine) -> usize {
         .count()
 }
 
-/// Waits until an engine was asked for services so often.
+/// Waits until the engine has received `count` requests for `/services`.
 fn await_lists(engine: &FakeEngine, count: usize) -> anyhow::Result<()> {
     eventually(|| {
         ensure!(lists(engine) >= count, "{:#?}", engine.request_log());
@@ -289,7 +288,7 @@ fn await_lists(engine: &FakeEngine, count: usize) -> anyhow::Result<()> {
     })
 }
 
-/// Waits until `explain` gives this cause for the common name.
+/// Waits until `explain` reports `cause` for `APP`.
 fn await_cause(server: &ServerUnderTest, cause: &str) -> anyhow::Result<()> {
     eventually(|| {
         let (found, sentences) = fetch_explanation(server.health_port(), &format!("name={APP}"))?;

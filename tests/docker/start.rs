@@ -1,4 +1,4 @@
-//! The first moments of a server.
+//! Tests of the server's first answers after startup.
 
 use std::net::IpAddr;
 use std::thread;
@@ -23,7 +23,7 @@ use super::server::addresses;
 use super::upstream::PublicUpstream;
 use crate::support::portolan;
 
-/// Names that are not there come from the upstream.
+/// A Corefile that forwards unknown names.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {
@@ -40,13 +40,13 @@ const COREFILE: &str = "\
 }
 ";
 
-/// Names, one a container.
+/// The number of containers, each with one name.
 const NAMES: usize = 100;
 
-/// How often a server is started to see whether it loses queries.
+/// The number of startups that are checked for lost queries.
 const STARTS: usize = 40;
 
-/// How long a build that is not optimized may take to answer.
+/// The time allowed until the first answer, for a debug build.
 const FIRST_ANSWER: Duration = Duration::from_millis(500);
 
 #[test]

@@ -1,4 +1,4 @@
-//! A swarm of three real engines, with a server on each node and a cluster of them.
+//! Tests with a swarm of three real engines and a cluster of servers, one on each node.
 
 use std::env;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::machine::SimulatedLan;
 use super::requests::OLD_SERVER;
 use crate::support::portolan;
 
-/// How long Swarm may take to start a task, and a server to list it.
+/// The time allowed for Swarm to start a task and for a server to list it.
 const TASK_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]
@@ -87,8 +87,8 @@ fn service_name_resolves_on_all_nodes_and_follows_its_tasks() -> anyhow::Result<
     await_everywhere(&site, "agent.lan", &[])
 }
 
-/// Gives all machines the image of the first, and returns its id. Swarm tries to pull an
-/// image that is given by name.
+/// Copies the test image from the first machine to the others, and returns its ID. Swarm would try
+/// to pull an image that is given by name.
 fn share_image(site: &SimulatedLan) -> anyhow::Result<String> {
     let (first, directory) = (&site.machines[0], TempDir::new()?);
     let archive = directory.path().join("image.tar");
@@ -99,13 +99,13 @@ fn share_image(site: &SimulatedLan) -> anyhow::Result<String> {
     docker(first, &format!("images -q --no-trunc {IMAGE}"))
 }
 
-/// Runs a command of Docker on a machine.
+/// Runs a `docker` command on a machine.
 fn docker(machine: &SimulatedHost, command: &str) -> anyhow::Result<String> {
     let arguments: Vec<&str> = command.split_whitespace().collect();
     machine.engine().docker(&arguments)
 }
 
-/// Starts a member of the cluster on a machine, with a further property.
+/// Starts a cluster member on a machine, with the additional property `more`.
 fn serve(
     server: ProcessBuilder,
     machine: &SimulatedHost,
@@ -113,7 +113,7 @@ fn serve(
     more: &str,
 ) -> anyhow::Result<TestProcess> {
     let (engine, address) = (machine.engine(), machine.address());
-    // Swarm has the port 7946 on every node.
+    // Swarm uses port 7946 on every node.
     let corefile = format!(
         ".:54 {{
             health {address}:8090

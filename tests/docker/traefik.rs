@@ -1,4 +1,4 @@
-//! Names from the rules of Traefik: in labels, and counted beside files.
+//! Tests of names from Traefik rules in labels, and of the metrics for Traefik files.
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
@@ -10,7 +10,7 @@ use super::fake::FakeEngine;
 use super::server::ServerUnderTest;
 use crate::support::portolan;
 
-/// Labels, and files behind them.
+/// A Corefile with container labels followed by Traefik files.
 const COREFILE: &str = "\
 .:DNS_PORT {
     docker-cluster {

@@ -99,8 +99,6 @@ struct HostShell<'a> {
     background: Vec<Pid>,
 }
 
-// === impl Host ===
-
 impl<'a> HostShell<'a> {
     fn new(name: &'static str, machine: &'a SimulatedHost) -> anyhow::Result<Self> {
         let add_httpd = |root: &Path| Ok(symlink("busybox", root.join("bin/httpd"))?);

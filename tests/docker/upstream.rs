@@ -1,4 +1,4 @@
-//! An upstream that knows a few names of the outside.
+//! A fake upstream that stands in for public DNS.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -9,26 +9,20 @@ use portolan_testkit::upstream::ReceivedQuery;
 use portolan_testkit::upstream::ReplyBuilder;
 use tokio::runtime::Runtime;
 
-/// Address of every name that has none of its own: an answer with it came
-/// from the upstream.
+/// The upstream's default address. An answer that contains it was forwarded.
 pub(super) const OUTSIDE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 53);
 
-/// Address of `www.ilude.com`.
+/// The address of `www.ilude.com`.
 pub(super) const WWW: Ipv4Addr = Ipv4Addr::new(185, 199, 108, 153);
 
-/// An upstream in the background.
+/// A fake public DNS server with its own Tokio runtime.
 #[derive(Debug)]
 pub(super) struct PublicUpstream {
-    /// The upstream.
     server: FakeUpstream,
-    /// What it runs on.
     _runtime: Runtime,
 }
 
-// === impl Upstream ===
-
 impl PublicUpstream {
-    /// Starts it.
     pub(super) fn start() -> anyhow::Result<Self> {
         let runtime = runtime()?;
         let server = runtime.block_on(FakeUpstream::start(|query| reply(query).send()))?;
@@ -38,7 +32,7 @@ impl PublicUpstream {
         })
     }
 
-    /// Starts it at an address of the network that the thread is in.
+    /// Starts the upstream at `addr` in the current thread's network namespace.
     pub(super) fn start_at(addr: SocketAddr) -> anyhow::Result<Self> {
         let runtime = runtime()?;
         let server = FakeUpstream::start_at(addr, |query| reply(query).send());
@@ -49,18 +43,16 @@ impl PublicUpstream {
         })
     }
 
-    /// Where it listens.
     pub(super) fn addr(&self) -> SocketAddr {
         self.server.addr()
     }
 
-    /// How many queries it got, health checks aside.
+    /// Returns the number of queries received, excluding health checks.
     pub(super) fn count(&self) -> usize {
         self.server.count_without_probes()
     }
 }
 
-/// What an upstream runs on.
 fn runtime() -> anyhow::Result<Runtime> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -69,7 +61,7 @@ fn runtime() -> anyhow::Result<Runtime> {
     Ok(runtime)
 }
 
-/// What it says to a query.
+/// Builds the upstream's reply to a query.
 fn reply(query: &ReceivedQuery) -> ReplyBuilder {
     if query.qtype != Rtype::A {
         return ReplyBuilder::to(query).soa(60, 60);

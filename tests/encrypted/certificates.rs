@@ -1,4 +1,4 @@
-//! Which certificate is shown, and what happens when it is renewed.
+//! Tests of certificate selection and renewal.
 
 use std::fs;
 use std::fs::Permissions;
@@ -253,7 +253,7 @@ fn check_warns_about_certificates_that_clients_will_reject() -> anyhow::Result<(
     Ok(())
 }
 
-/// An `acme.json` of Traefik's.
+/// Returns a Traefik `acme.json` that contains `identities`.
 fn acme(identities: &[PemIdentity]) -> String {
     let stored = identities.iter().map(|it| {
         let [chain, key] = [&it.certificate, &it.key].map(|pem| STANDARD.encode(pem));

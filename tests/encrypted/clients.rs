@@ -1,4 +1,4 @@
-//! Real clients resolve the name of a container.
+//! Tests in which real encrypted-DNS clients resolve a container's name.
 
 use std::fs;
 use std::net::TcpListener;
@@ -35,7 +35,7 @@ fn kdig_queries_over_each_transport_and_the_log_names_it() -> anyhow::Result<()>
             ADDRESS,
         )?;
     }
-    // kdig 3.2 crashes where it is to verify over QUIC.
+    // kdig 3.2 crashes when it verifies a certificate over QUIC.
     ensure_contains(&fixture.kdig(&format!("+quic {WEB}"))?, ADDRESS)?;
     for proto in ["tls", "https", "quic"] {
         fixture
@@ -56,7 +56,7 @@ fn timing_dnsperf_has_all_its_queries_answered() -> anyhow::Result<()> {
         return Ok(());
     }
     let fixture = EncryptedFixture::start("")?;
-    // dnsperf 2.10 loses responses of HTTP/2 that share a record of TLS.
+    // dnsperf 2.10 loses HTTP/2 responses that share a TLS record.
     for (mode, port, load, count) in [
         ("dot", fixture.tls, "-c 10", 1000),
         ("doh", fixture.https, "-q 1", 100),
@@ -117,11 +117,11 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
         .as_str()
         .and_then(|it| it.strip_prefix("https://dns.example.org/dns-query"))
         .context("the policy has no template for /dns-query")?;
-    // Without a variable in the template Chromium posts.
+    // Chromium uses POST if the template has no variable.
     for template in ["", shipped] {
         ensure_client_connects(|fixture, page| {
             trust(fixture, ".pki/nssdb")?;
-            // Policies are read from /etc alone; these are the settings that they stand for.
+            // Chromium reads policies only from `/etc`, so write the equivalent settings.
             let (mode, templates) = (&policy["DnsOverHttpsMode"], fixture.url() + template);
             let state = json!({"dns_over_https": {"mode": mode, "templates": templates}});
             fs::write(fixture.path("Local State"), state.to_string())?;
@@ -133,8 +133,8 @@ fn timing_chromium_finds_a_container() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails unless the program that a line of shell starts connects to the container, in a network
-/// that has nothing else. `line` is given the URL of its page.
+/// Checks that a client resolves and connects to the container in an isolated network. `line`
+/// receives the container's URL and returns the client's shell command.
 fn ensure_client_connects(
     line: impl Fn(&EncryptedFixture, &str) -> anyhow::Result<String> + Sync,
 ) -> anyhow::Result<()> {
@@ -160,7 +160,7 @@ fn ensure_client_connects(
     })
 }
 
-/// Makes a database of NSS that trusts the server's authority.
+/// Creates an NSS database that trusts the server's CA.
 fn trust(fixture: &EncryptedFixture, directory: &str) -> anyhow::Result<()> {
     let output = fixture.run(&format!(
         "mkdir -p {directory}; certutil -d sql:{directory} -A -t C,, -n home -i ca.pem"

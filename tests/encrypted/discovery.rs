@@ -1,4 +1,4 @@
-//! What clients of plain DNS are told of encrypted listeners.
+//! Tests of how plain DNS clients discover the encrypted listeners (DDR, RFC 9462).
 
 use anyhow::ensure;
 use portolan_testkit::tls::TestAuthority;
@@ -13,7 +13,7 @@ use super::fixture::ensure_contains;
 use crate::support::dig;
 use crate::support::needs;
 
-/// What dig prints of NODATA.
+/// The section counts that dig prints for NODATA.
 const NODATA: &str = "ANSWER: 0, AUTHORITY: 1";
 
 #[test]
@@ -47,7 +47,7 @@ fn all_else_is_nodata_and_nothing_goes_upstream() -> anyhow::Result<()> {
     }
     let runtime = Runtime::new()?;
     let upstream = runtime.block_on(FakeUpstream::answering())?;
-    // Without discovery the short way would say NXDOMAIN.
+    // Without discovery, the fast path would return NXDOMAIN.
     let more = format!(
         "hosts {{\n 192.0.2.1 a.example\n unknown_action nxdomain\n}}\nforward . {}",
         upstream.addr()
@@ -95,7 +95,8 @@ fn designated_controls_what_is_advertised() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What dig prints that asks 127.0.0.`last` in a query that may take the short way.
+/// Returns dig's output for an SVCB query to 127.0.0.`last`. The query has no EDNS, so it is
+/// eligible for the fast path.
 fn svcb(fixture: &EncryptedFixture, last: u8, name: &str) -> anyhow::Result<String> {
     dig(
         ([127, 0, 0, last], fixture.site.ports.dns).into(),

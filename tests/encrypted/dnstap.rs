@@ -1,4 +1,4 @@
-//! dnstap, as `fstrm_capture` and `dnstap-read` take it.
+//! Tests of dnstap output, read with `fstrm_capture` and `dnstap-read`.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -75,7 +75,7 @@ fn late_or_restarted_collector_receives_buffered_frames() -> anyhow::Result<()> 
             collector.wait_for_line("accepted new connection")?;
             let read = format!("dnstap-read {}/tap", collector.directory().display());
             let is_there = wait_for(|| {
-                // It flushes its file then.
+                // SIGHUP makes the collector flush its file.
                 collector.signal(Signal::SIGHUP).ok()?;
                 ensure_contains(&fixture.run(&read).ok()?, name).ok()
             });

@@ -1,4 +1,4 @@
-//! A server with a listener of each kind and one container, and ways to ask it.
+//! A server with every kind of listener and one container, and helpers to query it.
 
 use std::fs;
 use std::io::Read;
@@ -33,46 +33,44 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
 
-/// The name in the certificate.
+/// The host name in the server's certificate.
 pub(super) const NAME: &str = "dns.example.org";
 
-/// The name of the container.
+/// The container's DNS name.
 pub(super) const WEB: &str = "web.example.org";
 
-/// Its address.
+/// The address of `WEB`.
 pub(super) const ADDRESS: &str = "127.0.0.80";
 
 /// The `tls` directive with a certificate for [`NAME`] and 127.0.0.1.
 pub(super) const TLS: &str = "tls cert.pem key.pem";
 
-/// A connection of TLS.
+/// A client-side TLS connection.
 pub(super) type TlsClientStream = StreamOwned<ClientConnection, TcpStream>;
 
-/// The server. Unknown names below `example.org` get no response, others go on.
+/// A server with plain, TLS, HTTPS and QUIC listeners and one container. Unknown names below
+/// `example.net` fall through; others are dropped.
 pub(super) struct EncryptedFixture {
-    /// The process, and its ports for plain DNS and metrics.
+    /// The server process and its ports for plain DNS and metrics.
     pub(super) site: ServerFixture,
-    /// Its port for TLS and QUIC.
+    /// The port for TLS and QUIC.
     pub(super) tls: u16,
-    /// Its port for HTTPS.
     pub(super) https: u16,
-    /// Who vouches for it; in `ca.pem` too.
+    /// The CA that issued the server's certificate. Its certificate is also in `ca.pem`.
     pub(super) authority: TestAuthority,
-    /// Has the container.
+    /// The fake engine that runs the container.
     _engine: FakeEngine,
 }
 
-// === impl Home ===
-
 impl EncryptedFixture {
-    /// Starts it with [`TLS`] and some more directives.
+    /// Starts a server with [`TLS`] and the directives `more`.
     pub(super) fn start(more: &str) -> anyhow::Result<Self> {
         Self::start_with(TestAuthority::new()?, &format!("{TLS}\n{more}"), |launch| {
             launch
         })
     }
 
-    /// Starts it with some directives, and with what `prepare` adds.
+    /// Starts a server with `directives`. `prepare` can add files and arguments to the command.
     pub(super) fn start_with(
         authority: TestAuthority,
         directives: &str,
@@ -119,23 +117,24 @@ impl EncryptedFixture {
         })
     }
 
-    /// A file in its directory.
+    /// Returns the path of a file in the server's directory.
     pub(super) fn path(&self, name: &str) -> PathBuf {
         self.site.process.directory().join(name)
     }
 
-    /// Where it takes queries over HTTPS.
+    /// Returns the DNS-over-HTTPS URL.
     pub(super) fn url(&self) -> String {
         format!("https://127.0.0.1:{}/dns-query", self.https)
     }
 
-    /// Replaces the certificate of [`TLS`].
+    /// Replaces the certificate and key files that [`TLS`] names.
     pub(super) fn renew(&self, identity: &PemIdentity) -> anyhow::Result<()> {
         fs::write(self.path("cert.pem"), &identity.certificate)?;
         Ok(fs::write(self.path("key.pem"), &identity.key)?)
     }
 
-    /// Runs a line of shell in its directory: all that it prints, whether or not it fails.
+    /// Runs a shell command in the server's directory and returns its stdout and stderr, even if it
+    /// fails.
     pub(super) fn run(&self, line: &str) -> anyhow::Result<String> {
         let output = Command::new("timeout")
             .args(["100", "sh", "-c", line])
@@ -146,7 +145,7 @@ impl EncryptedFixture {
         Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     }
 
-    /// What kdig prints. The first of its arguments chooses the listener.
+    /// Runs kdig and returns its output. The first argument selects the listener.
     pub(super) fn kdig(&self, arguments: &str) -> anyhow::Result<String> {
         let port = match arguments.split([' ', '-']).next() {
             Some("+tls" | "+quic") => self.tls,
@@ -158,7 +157,8 @@ impl EncryptedFixture {
         ))
     }
 
-    /// TLS for a client that trusts it, and names a protocol or none.
+    /// Returns a TLS client configuration that trusts the server's CA and offers `protocol` through
+    /// ALPN, if given.
     pub(super) fn client(&self, protocol: Option<&str>) -> anyhow::Result<Arc<ClientConfig>> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(
@@ -172,42 +172,42 @@ impl EncryptedFixture {
         Ok(Arc::new(config))
     }
 
-    /// Connects over TLS, as a client that knows it by this name.
+    /// Connects over TLS with `name` as the server name.
     pub(super) fn connect(&self, name: &str) -> anyhow::Result<TlsClientStream> {
         encrypt(self.client(None)?, name, tcp(self.tls)?)
     }
 
-    /// Waits until it shows a good certificate for a name.
+    /// Waits until the server presents a valid certificate for `name`.
     pub(super) fn await_certificate(&self, name: &str) -> anyhow::Result<()> {
         let shown = wait_for(|| ensure_resolves(&mut self.connect(name).ok()?).ok());
         shown.with_context(|| format!("none for {name}:\n{}", self.site.output()))
     }
 
-    /// Waits until the sum of some series has a value.
+    /// Waits until the sum of the matching `series` equals `value`.
     pub(super) fn await_metric(&self, series: &str, value: f64) -> anyhow::Result<()> {
         let is_there = wait_for(|| (self.site.metric(series).ok()? == value).then_some(()));
         is_there.with_context(|| format!("{series} is {:?}, not {value}", self.site.metric(series)))
     }
 }
 
-/// A port of this host.
+/// Returns the loopback address with `port`.
 pub(super) fn local(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
-/// Connects to a port of this host.
+/// Connects to a loopback port, with a read timeout.
 pub(super) fn tcp(port: u16) -> anyhow::Result<TcpStream> {
     let stream = TcpStream::connect(local(port))?;
     stream.set_read_timeout(Some(TEST_TIMEOUT))?;
     Ok(stream)
 }
 
-/// Waits until a program listens.
+/// Waits until `port` accepts connections. The error includes the output of `process`.
 pub(super) fn await_port(process: &TestProcess, port: u16) -> anyhow::Result<()> {
     wait_for(|| tcp(port).ok().map(drop)).with_context(|| process.lines().join("\n"))
 }
 
-/// TLS on a stream. The handshake is made with the first message.
+/// Wraps a stream in TLS. The handshake happens with the first message.
 pub(super) fn encrypt(
     config: Arc<ClientConfig>,
     name: &str,
@@ -221,18 +221,18 @@ pub(super) fn encrypt(
     ))
 }
 
-/// The query for the address of a name.
+/// Returns an A query for `name` with ID 0.
 pub(super) fn query(name: &str) -> Query {
     Query::new(name, RecordType::A).id(0)
 }
 
-/// A query behind its length.
+/// Encodes a query with its two-byte length prefix.
 pub(super) fn framed(query: &Query) -> anyhow::Result<Vec<u8>> {
     let message = query.encode()?;
     Ok([&u16::try_from(message.len())?.to_be_bytes()[..], &message].concat())
 }
 
-/// Reads a message behind its length.
+/// Reads one length-prefixed DNS message.
 pub(super) fn receive(stream: &mut impl Read) -> anyhow::Result<Message> {
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
@@ -241,13 +241,13 @@ pub(super) fn receive(stream: &mut impl Read) -> anyhow::Result<Message> {
     Ok(Message::from_vec(&message)?)
 }
 
-/// Fails unless the name of the container is answered on a stream.
+/// Queries the container's name on `stream` and checks the answer.
 pub(super) fn ensure_resolves(stream: &mut (impl Read + Write)) -> anyhow::Result<()> {
     stream.write_all(&framed(&query(WEB))?)?;
     ensure_contains(&receive(stream)?.to_string(), ADDRESS)
 }
 
-/// Fails unless a text has some words, whatever space is between them.
+/// Checks that `text` contains `words`, after collapsing whitespace.
 pub(super) fn ensure_contains(text: &str, words: &str) -> anyhow::Result<()> {
     let spaced = text.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(spaced.contains(words), "no {words:?} in:\n{text}");

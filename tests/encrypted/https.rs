@@ -1,4 +1,4 @@
-//! DNS over HTTPS.
+//! Tests of DNS over HTTPS.
 
 use std::fs;
 use std::io::Read as _;
@@ -28,21 +28,16 @@ use super::fixture::query;
 use super::fixture::tcp;
 use crate::support::needs;
 
-/// Arguments of curl that post the file `query`.
+/// The curl arguments that POST the file `query`.
 const POST: &str = "-H content-type:application/dns-message --data-binary @query";
 
-/// The types of frames of HTTP/2 (RFC 9113 §6).
+/// An HTTP/2 frame type (RFC 9113 §6).
 #[derive(Clone, Copy)]
 enum Http2FrameType {
-    /// `DATA`
     Data = 0,
-    /// `HEADERS`
     Headers = 1,
-    /// `RST_STREAM`
     Reset = 3,
-    /// `SETTINGS`
     Settings = 4,
-    /// `GOAWAY`
     GoAway = 7,
 }
 
@@ -138,7 +133,7 @@ fn timing_a_flood_of_resets_ends_its_own_connection_alone() -> anyhow::Result<()
             &8_u32.to_be_bytes(),
         )?);
     }
-    // The server may hang up before all of it is sent.
+    // The server may close the connection before everything is sent.
     drop(flooding.write_all(&flood));
     // rustls would try to send the rest before it reads.
     while flooding.conn.wants_write() {
@@ -187,7 +182,7 @@ fn idle_connection_receives_goaway() -> anyhow::Result<()> {
     fixture.await_metric("portolan_tcp_connections", 0.0)
 }
 
-/// Arguments of curl that ask for a name in the URL.
+/// Returns the curl arguments for a GET query for `name`.
 pub(super) fn get(name: &str) -> anyhow::Result<String> {
     Ok(format!(
         "-G -d dns={}",
@@ -195,7 +190,7 @@ pub(super) fn get(name: &str) -> anyhow::Result<String> {
     ))
 }
 
-/// The head of a response; its body is in the file `response`.
+/// Runs curl and returns the response headers. The body is saved in the file `response`.
 fn curl(fixture: &EncryptedFixture, arguments: &str) -> anyhow::Result<String> {
     fixture.run(&format!(
         "curl -sS --cacert ca.pem -D - -o response {arguments} {}",
@@ -203,7 +198,7 @@ fn curl(fixture: &EncryptedFixture, arguments: &str) -> anyhow::Result<String> {
     ))
 }
 
-/// Begins to speak HTTP/2.
+/// Opens an HTTP/2 connection and exchanges the connection preface.
 fn connect(fixture: &EncryptedFixture) -> anyhow::Result<TlsClientStream> {
     let mut stream = encrypt(fixture.client(Some("h2"))?, NAME, tcp(fixture.https)?)?;
     stream.write_all(
@@ -217,13 +212,13 @@ fn connect(fixture: &EncryptedFixture) -> anyhow::Result<TlsClientStream> {
     Ok(stream)
 }
 
-/// The head of a POST, by the static table of RFC 7541.
+/// Returns the HEADERS frame of a POST, encoded with the static table of RFC 7541.
 fn post(stream: u32) -> anyhow::Result<Vec<u8>> {
     let fields = b"\x83\x87\x01\x01x\x04\x0a/dns-query\x0f\x10\x17application/dns-message";
     frame(Http2FrameType::Headers, 4, stream, fields)
 }
 
-/// Sends the body of a POST, and fails unless it is answered.
+/// Sends the body of a POST and checks the DNS answer.
 fn finish(connection: &mut TlsClientStream, stream: u32) -> anyhow::Result<()> {
     connection.write_all(&frame(
         Http2FrameType::Data,
@@ -237,13 +232,13 @@ fn finish(connection: &mut TlsClientStream, stream: u32) -> anyhow::Result<()> {
     )
 }
 
-/// A frame.
+/// Encodes an HTTP/2 frame.
 fn frame(kind: Http2FrameType, flags: u8, stream: u32, payload: &[u8]) -> anyhow::Result<Vec<u8>> {
     let head = [0, 0, u8::try_from(payload.len())?, kind as u8, flags];
     Ok([&head[..], &stream.to_be_bytes(), payload].concat())
 }
 
-/// The payload of the next frame of a type.
+/// Skips to the next frame of type `kind` and returns its payload.
 fn next(connection: &mut TlsClientStream, kind: Http2FrameType) -> anyhow::Result<Vec<u8>> {
     loop {
         let mut head = [0; 9];

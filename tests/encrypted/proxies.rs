@@ -1,4 +1,4 @@
-//! Proxies in front: haproxy, Caddy, and headers of strangers.
+//! Tests with HAProxy or Caddy in front of the server, and of PROXY headers from untrusted sources.
 
 use std::fs;
 use std::io::Write as _;
@@ -30,13 +30,13 @@ use super::https;
 use super::quic;
 use crate::support::needs;
 
-/// Believes a proxy on this host, and answers [`WHO`] with the address of the client.
+/// Directives that trust a local proxy and answer [`WHO`] with the client's address.
 const TRUST_LOCAL_PROXY: &str = "proxyproto {\n allow 127.0.0.1/32\n}\nwhoami";
 
-/// A name that goes on to `whoami`.
+/// A name that falls through to `whoami`.
 const WHO: &str = "who.example.net";
 
-/// A header of version 2 for a datagram of 203.0.113.7.
+/// A PROXY protocol v2 header for a datagram from 203.0.113.7.
 const HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x12\0\x0c\xcb\0\x71\x07\x7f\0\0\x01\0\x09\0\x35";
 
 #[test]
@@ -203,7 +203,8 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
     wait_for(|| passed().ok()).map_or_else(passed, Ok)
 }
 
-/// Passes datagrams on to a port, each behind [`HEADER`], and back, until that fails.
+/// Relays datagrams to `port`, prefixed with [`HEADER`], and relays the responses back. Returns
+/// only on error.
 async fn relay<T>(socket: UdpSocket, port: u16) -> anyhow::Result<T> {
     let (mut buffer, mut client) = (vec![0; 2048], local(0));
     loop {

@@ -1,4 +1,4 @@
-//! DNS over QUIC.
+//! Tests of DNS over QUIC.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -117,7 +117,7 @@ fn wildcard_listener_responds_from_the_queried_address() -> anyhow::Result<()> {
     ensure_contains(&String::from_utf8_lossy(&output.stdout), "IN A 127.0.0.77")
 }
 
-/// Connects to a port.
+/// Opens a QUIC connection to a loopback port.
 pub(super) async fn connect(fixture: &EncryptedFixture, port: u16) -> anyhow::Result<Connection> {
     let crypto = QuicClientConfig::try_from(fixture.client(Some("doq"))?)?;
     let config = ClientConfig::new(Arc::new(crypto));
@@ -126,7 +126,7 @@ pub(super) async fn connect(fixture: &EncryptedFixture, port: u16) -> anyhow::Re
         .await?)
 }
 
-/// Sends a stream, and reads what comes back on it.
+/// Sends `octets` on a new stream and reads the response to its end.
 pub(super) async fn exchange(connection: &Connection, octets: &[u8]) -> anyhow::Result<Vec<u8>> {
     let (mut send, mut back) = connection.open_bi().await?;
     send.write_all(octets).await?;

@@ -1,4 +1,4 @@
-//! DNS over TLS, and what holds for all encrypted listeners.
+//! Tests of DNS over TLS and of behavior that all encrypted listeners share.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -39,7 +39,7 @@ use crate::cli::fixture::ServerFixture;
 use crate::publish::fixture::eventually;
 use crate::support::needs;
 
-/// The time between two octets of a slow client.
+/// The delay between two bytes of a slow client.
 const DRIP_INTERVAL: Duration = Duration::from_millis(800);
 
 #[test]
@@ -223,13 +223,13 @@ fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow
             .address(&format!("{round}-udp.example.net"))?;
         let allowed = 3 * start.elapsed() + Duration::from_millis(100);
         let start = clock();
-        // It names neither the server nor a protocol.
+        // Android's probe sends neither SNI nor ALPN.
         let mut stream = fixture.connect("127.0.0.1")?;
         stream.write_all(&framed(&query(&format!("{round}-dnsotls-ds.example.net")))?)?;
         ensure!(receive(&mut stream)?.answers.len() == 1);
         margins.push(allowed.checked_sub(start.elapsed()));
     }
-    // The machine may have had other things to do.
+    // Allow some misses on a busy machine.
     ensure!(margins.iter().flatten().count() >= 3, "{margins:?}");
     Ok(())
 }
@@ -251,13 +251,13 @@ fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::R
     })
 }
 
-/// How many threads of each name a server has, but for `control`: those come and go as files
-/// are read.
+/// Counts the server's threads by name. `control` threads are omitted because they come and go as
+/// files are read.
 fn threads(site: &ServerFixture) -> anyhow::Result<BTreeMap<String, usize>> {
     let mut counts = BTreeMap::<String, usize>::new();
     for task in fs::read_dir(format!("/proc/{}/task", site.process.pid()))? {
         let name = fs::read_to_string(task?.path().join("comm"))?;
-        // The address of its socket follows `udp`.
+        // UDP thread names end in the socket address.
         let name = if name.starts_with("udp") {
             "udp"
         } else {
@@ -269,13 +269,15 @@ fn threads(site: &ServerFixture) -> anyhow::Result<BTreeMap<String, usize>> {
     Ok(counts)
 }
 
-/// Sends octets one by one until the server closes the connection; fails if it takes eight.
+/// Sends bytes one at a time until the server closes the connection. Fails if it is still open
+/// after eight bytes.
 fn drip(mut stream: TlsClientStream, octets: &[u8]) -> anyhow::Result<()> {
     for octet in octets.chunks(1).take(8) {
         if stream.write_all(octet).is_err() {
             return Ok(());
         }
-        // Not before: the first octet makes the handshake, which may take longer.
+        // Set the timeout only now, because the first byte triggers the handshake, which may take
+        // longer.
         stream.sock.set_read_timeout(Some(DRIP_INTERVAL))?;
         match stream.read(&mut [0]) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {}

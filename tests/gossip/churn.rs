@@ -1,5 +1,5 @@
-//! Containers that come and go all over the cluster: in Joyride's, with five
-//! nodes or more, every one that stops comes back for ever.
+//! Tests of container churn across the cluster. In a Joyride cluster of five or more nodes, the
+//! names of stopped containers come back permanently.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 use super::fixture::report;
 
-/// Changes a second.
+/// The number of container changes per second.
 const RATE: u32 = 40;
 
-/// Starts and stops so many containers; checks that what is answered in the
-/// end is right, and stays so.
+/// Makes `changes` random container changes, then checks that the answers converge and stay
+/// correct.
 fn stays_right(cluster: &mut TestCluster, changes: u32) -> anyhow::Result<()> {
     let mut churn = ContainerChurn::new(u64::from(changes), 40);
     for _ in 0..changes {

@@ -1,5 +1,5 @@
-//! Nodes that are containers themselves, on a network of the real engine,
-//! which all of them watch, each for a label of its own.
+//! Tests with nodes that run as containers on a real Docker network. All watch the same engine,
+//! each for its own label.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -30,7 +30,7 @@ use crate::docker::engine::IMAGE;
 use crate::docker::joyride::COREFILE_CLUSTER;
 use crate::support::needs_root;
 
-/// What a node is told. Its seeds are a name with an address for each node.
+/// The Corefile of a node. The seed is a name that resolves to all nodes.
 const COREFILE: &str = "\
 .:53 {
     docker-cluster {
@@ -47,34 +47,30 @@ const COREFILE: &str = "\
 }
 ";
 
-/// How a node is started.
+/// The Corefile, network alias and environment of a node's container.
 #[derive(Clone, Debug, Default)]
 struct NodeContainerConfig {
-    /// Its Corefile.
     corefile: String,
-    /// Name of its own on the network; all are `seed` as well.
+    /// The node's own network alias. All nodes also have the alias `seed`.
     alias: String,
-    /// Its environment, as `NAME=VALUE`.
+    /// Environment variables, as `NAME=VALUE`.
     environment: Vec<String>,
 }
 
-/// Nodes on a network of their own.
+/// Cluster nodes that run as containers on an internal Docker network.
 #[derive(Debug)]
 struct ContainerCluster {
-    /// The engine of this machine.
     engine: DockerEngine,
-    /// The network.
+    /// The name of the Docker network.
     network: String,
-    /// Names of the containers that are nodes.
+    /// The container names of the nodes.
     nodes: Vec<String>,
-    /// Their Corefiles.
+    /// The directory with the nodes' Corefiles.
     directory: TempDir,
 }
 
-// === impl Site ===
-
 impl ContainerCluster {
-    /// Starts three nodes; nothing if that cannot be done here, which is said.
+    /// Starts three nodes. Returns `None`, after printing a notice, if that is not possible here.
     fn start() -> anyhow::Result<Option<Self>> {
         Self::with(|number| NodeContainerConfig {
             corefile: COREFILE
@@ -85,7 +81,7 @@ impl ContainerCluster {
         })
     }
 
-    /// Starts three nodes, each in its way.
+    /// Starts three nodes, each configured by `setup`.
     fn with(setup: impl Fn(usize) -> NodeContainerConfig) -> anyhow::Result<Option<Self>> {
         if !needs_root() {
             return Ok(None);
@@ -99,7 +95,7 @@ impl ContainerCluster {
             nodes: Vec::new(),
             directory: TempDir::new()?,
         };
-        // Nothing leads out of an internal network.
+        // An internal network has no route out.
         let network = ["network", "create", "--internal", &cluster.network];
         cluster.engine.docker(&network)?;
         for number in 0..3 {
@@ -108,10 +104,9 @@ impl ContainerCluster {
         Ok(Some(cluster))
     }
 
-    /// Starts one more node. The image has no system in it: the libraries are
-    /// those of this machine.
+    /// Starts a node. The image has no libraries, so the machine's are mounted.
     fn add_node(&mut self, number: usize, setup: &NodeContainerConfig) -> anyhow::Result<()> {
-        // Whatever becomes of it, it is to be removed.
+        // Record the name first, so that the container is removed even if it fails to start.
         self.nodes.push(format!("{}-node{number}", self.network));
         let name = self.nodes.last().context("no node")?;
         let path = self.directory.path().join(name);
@@ -141,13 +136,13 @@ impl ContainerCluster {
         Ok(())
     }
 
-    /// Does something to the container of a node.
+    /// Runs `docker COMMAND` on a node's container.
     fn command(&self, command: &str, number: usize) -> anyhow::Result<()> {
         let name = self.nodes.get(number).context("no such node")?;
         self.engine.docker(&[command, name]).map(drop)
     }
 
-    /// Judges what a node answers.
+    /// Compares a node's answers with the expected ones and records the result in `verdict`.
     fn check_answers(
         &self,
         number: usize,
@@ -159,7 +154,7 @@ impl ContainerCluster {
         Ok(())
     }
 
-    /// What a node answers at a port.
+    /// Queries a node for `names` at `port`.
     fn sweep(
         &self,
         number: usize,
@@ -180,14 +175,14 @@ impl ContainerCluster {
         NodeProbe::open(&node_host)?.sweep(names, Duration::from_secs(1))
     }
 
-    /// The members as a node tells them.
+    /// Returns the output of `portolan members --json` on a node.
     fn members(&self, number: usize, admin: &str) -> anyhow::Result<Value> {
         let name = self.nodes.get(number).context("no such node")?;
         let members = ["exec", name, "/portolan", "members", "--json", admin];
         Ok(serde_json::from_str(&self.engine.docker(&members)?)?)
     }
 
-    /// Waits until nodes answer names with the addresses of these nodes.
+    /// Waits until the nodes in `at` resolve each name to the addresses of its expected owners.
     fn settle(&self, at: &[usize], expected: &[(&str, &[usize])]) -> anyhow::Result<()> {
         let mut wanted = ExpectedRecords::default();
         for (name, owners) in expected {
@@ -212,7 +207,7 @@ impl ContainerCluster {
         }
     }
 
-    /// What the nodes wrote.
+    /// Returns the last log lines of all nodes.
     fn logs(&self) -> String {
         let logs = |name: &String| self.engine.docker(&["logs", "--tail", "30", name]);
         let logs: Vec<String> = self.nodes.iter().flat_map(logs).collect();
@@ -229,13 +224,13 @@ impl Drop for ContainerCluster {
     }
 }
 
-/// Where the names of a node point.
+/// Returns the address that a node's names resolve to.
 fn host_ip(number: usize) -> Ipv4Addr {
     let last = u8::try_from(number + 1).unwrap_or(u8::MAX);
     Ipv4Addr::new(192, 0, 2, last)
 }
 
-/// The label with the names that a node sees.
+/// Returns the name label that a node watches.
 fn label(number: usize) -> String {
     format!("node{number}.portolan.test.{}", std::process::id())
 }
@@ -292,8 +287,8 @@ fn a_node_in_a_paused_or_killed_container_is_withdrawn_until_it_is_back() -> any
     Ok(())
 }
 
-/// As Joyride's compose file starts its nodes: all of it in the environment,
-/// the seeds by the names of the services, one address for all names.
+/// Configures a node as Joyride's Compose file does: through the environment, with service names as
+/// seeds and the same `HOSTIP` on all nodes.
 fn as_joyride(number: usize) -> NodeContainerConfig {
     let environment = [
         format!("HOSTIP={}", host_ip(9)),
@@ -333,18 +328,18 @@ fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
             (is_there("self") == 1 && is_there("alive") == 2).then_some(())
         };
         wait_for(has_all).with_context(|| cluster.logs())?;
-        // Every node has the same address for it.
+        // Every node returns the same address.
         wait_for(|| reply_of(number)?.has_exactly(&shared).then_some(()))
             .with_context(|| cluster.logs())?;
     }
-    // A node that stops takes nothing along.
+    // Stopping a node removes no names.
     cluster.command("stop", 0)?;
     pause(Duration::from_secs(1));
     for number in [1, 2] {
         let reply = reply_of(number).with_context(|| cluster.logs())?;
         ensure!(reply.has_exactly(&shared), "{reply:?}");
     }
-    // Unknown names are left without an answer, as by Joyride.
+    // Queries for unknown names are dropped, as in Joyride.
     container.remove()?;
     for number in [1, 2] {
         let is_gone = || reply_of(number).is_none().then_some(());

@@ -1,11 +1,11 @@
-//! How nodes find each other without seeds.
+//! Tests of how nodes discover each other without seeds.
 
 use portolan_testkit::cluster::TestCluster;
 
 use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_hosts;
 
-/// Nodes without seeds.
+/// Creates a cluster of `count` hosts without seeds.
 fn without_seeds(count: usize) -> anyhow::Result<Option<TestCluster>> {
     let cluster = on_hosts(count)?;
     Ok(cluster.map(|mut cluster| {

@@ -1,4 +1,4 @@
-//! Nodes that end, die, freeze and come back.
+//! Tests of nodes that leave, crash, freeze and return.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 use super::fixture::report;
 
-/// Waits until the third of three nodes is withdrawn at the others.
+/// Waits until the first two nodes have withdrawn the third node's names, and returns the longest
+/// wait.
 fn await_withdrawal(cluster: &TestCluster, what: &str) -> anyhow::Result<Duration> {
     let name = TestCluster::own_name(2);
     let mut series = DurationSeries::default();
@@ -23,7 +24,7 @@ fn await_withdrawal(cluster: &TestCluster, what: &str) -> anyhow::Result<Duratio
     Ok(series.worst())
 }
 
-/// Waits until all nodes know everything again.
+/// Waits until all nodes serve all names again.
 fn await_return(cluster: &TestCluster, what: &str) -> anyhow::Result<()> {
     let all = cluster.all();
     let mut series = DurationSeries::default();
@@ -61,7 +62,7 @@ fn frozen_node_is_withdrawn_until_it_resumes() -> anyhow::Result<()> {
     cluster.start()?;
     cluster.node(2).signal(Signal::SIGSTOP)?;
     await_withdrawal(&cluster, "frozen")?;
-    // What happens meanwhile is learnt later, and what went is gone.
+    // The frozen node must later learn both the addition and the removal.
     cluster.node_mut(0).run("new", &["new.cluster.test"]);
     cluster.node_mut(1).destroy("self");
     cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), CONVERGENCE_TIMEOUT)?;

@@ -1,4 +1,4 @@
-//! Clusters to be tested, and how long they may take.
+//! Constructors and timeouts for test clusters.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,21 +11,22 @@ use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
 
-/// How long a name may take to come or go everywhere before a test gives up.
+/// The time allowed for a change to reach all nodes.
 pub(super) const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long it may take until a node that says nothing is given up.
+/// The time allowed until an unresponsive node is declared dead.
 pub(super) const DETECTION_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Longer than members wait between two full comparisons with another.
+/// A wait that is longer than the interval between two full state exchanges.
 pub(super) const FULL_EXCHANGE_WAIT: Duration = Duration::from_secs(17);
 
-/// Nodes on loopback addresses.
+/// Creates a cluster of `count` nodes on loopback addresses.
 pub(super) fn on_loopback(count: usize) -> anyhow::Result<TestCluster> {
     TestCluster::on_loopback(binary(), count)
 }
 
-/// Nodes with a host each; nothing where that cannot be had, which is said.
+/// Creates a cluster with one network namespace per node. Returns `None`, after printing a notice,
+/// if that is not possible here.
 pub(super) fn on_hosts(count: usize) -> anyhow::Result<Option<TestCluster>> {
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(None);
@@ -37,12 +38,12 @@ pub(super) fn on_hosts(count: usize) -> anyhow::Result<Option<TestCluster>> {
     TestCluster::on_hosts(binary(), count).map(Some)
 }
 
-/// The binary under test.
+/// Returns the path of the binary under test.
 pub(super) fn binary() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_portolan"))
 }
 
-/// Says how long something took.
+/// Prints a series of measured durations.
 #[expect(clippy::print_stderr, reason = "figures are for people")]
 pub(super) fn report(what: &str, series: &DurationSeries) {
     eprintln!("{what}: {series}");

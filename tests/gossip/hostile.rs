@@ -1,4 +1,4 @@
-//! What somebody on the network may send to the gossip port.
+//! Tests that malformed traffic on the gossip port does no harm.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use portolan_testkit::process::pause;
 use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
-/// Datagrams to send.
+/// The number of garbage datagrams to send.
 const DATAGRAMS: usize = 20_000;
 
-/// Connections with garbage to open.
+/// The number of garbage connections to open.
 const CONNECTIONS: usize = 200;
 
-/// Checks that every node is there, idle, and takes part.
+/// Checks that every node is running, idle and still replicating names.
 fn ensure_unharmed(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()> {
     let before: Vec<Duration> = cpu_times(cluster)?;
     pause(Duration::from_secs(2));
@@ -40,7 +40,7 @@ fn ensure_unharmed(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Processor time that each node has used.
+/// Returns the CPU time that each node has used.
 fn cpu_times(cluster: &TestCluster) -> anyhow::Result<Vec<Duration>> {
     cluster.nodes().iter().map(|node| node.cpu_time()).collect()
 }

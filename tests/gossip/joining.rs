@@ -1,4 +1,4 @@
-//! How nodes find each other by seeds.
+//! Tests of how nodes join through seeds.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 use super::fixture::report;
 
-/// A node that has seeds and is not told to join them.
+/// A Corefile without clustering.
 const ALONE: &str = "\
 .:53 {
     docker-cluster {
@@ -31,7 +31,7 @@ const ALONE: &str = "\
 }
 ";
 
-/// A node that is told to share and nothing else about it.
+/// A Corefile that enables clustering with default settings.
 const ENABLED: &str = "\
 .:53 {
     docker-cluster {
@@ -45,10 +45,10 @@ const ENABLED: &str = "\
 }
 ";
 
-/// How long a node may take to start for which there is nobody to wait.
+/// The longest acceptable startup time of a node with no peers to wait for.
 const MAX_STARTUP_TIME: Duration = Duration::from_millis(1_500);
 
-/// Waits until all nodes know everything.
+/// Waits until all nodes serve all names.
 fn await_all(cluster: &TestCluster) -> anyhow::Result<Duration> {
     let all = cluster.all();
     cluster.settle(&all, &cluster.expected(&all), 2 * CONVERGENCE_TIMEOUT)
@@ -73,7 +73,7 @@ fn no_seed_has_to_be_first() -> anyhow::Result<()> {
 fn invalid_seeds_do_not_prevent_joining() -> anyhow::Result<()> {
     let mut cluster = on_loopback(3)?;
     let seed = cluster.node(0).seed();
-    // Not there, not resolvable, not a member, and itself.
+    // The seeds are unresolvable, closed, not a member, and the node itself.
     let closed_port = format!("{}:9", cluster.node(0).host().ip);
     for number in cluster.all() {
         let own = cluster.node(number).seed();
@@ -103,7 +103,7 @@ fn seed_without_an_engine_still_works_as_a_seed() -> anyhow::Result<()> {
     cluster.settle(&all, &cluster.expected(&[1, 2]), 2 * CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(0).resume_engine()?;
     await_all(&cluster)?;
-    // An engine that goes away takes nothing along.
+    // Losing an engine removes no names.
     cluster.node_mut(0).stop_engine();
     pause(Duration::from_secs(3));
     cluster.settle(&all, &cluster.expected(&all), Duration::ZERO)?;
@@ -188,7 +188,7 @@ fn members_are_listed() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether a list of members has every node, with its records.
+/// Returns whether `members` lists every node once, with its records.
 fn lists_all(cluster: &TestCluster, members: &[MemberEntry]) -> bool {
     let is_listed = |node: &TestNode| {
         let is_it = |member: &&MemberEntry| {

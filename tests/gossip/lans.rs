@@ -1,4 +1,4 @@
-//! How nodes find each other on a network that no default route leads to.
+//! Tests of broadcast discovery on a network that is not on the default route.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use portolan_testkit::process::pause;
 
 use super::fixture::on_hosts;
 
-/// What the hosts have beside the card that joins them, as `ip` is told it.
+/// Host setups: a description, and `ip` commands that add other interfaces and routes.
 const HOSTS: [(&str, &str); 2] = [
     ("no default route", ""),
     (
@@ -22,23 +22,23 @@ const HOSTS: [(&str, &str); 2] = [
     ),
 ];
 
-/// What a member says that cannot announce itself.
+/// The log message for a failed broadcast.
 const BROADCAST_ERROR: &str = "cannot broadcast to members";
 
-/// The lines in which a node says so.
+/// Returns a node's log lines that contain `BROADCAST_ERROR`.
 fn broadcast_errors(node: &TestNode) -> Vec<String> {
     let mut lines = node.lines();
     lines.retain(|line| line.contains(BROADCAST_ERROR));
     lines
 }
 
-/// Gives a host this address, and nothing that says how to broadcast there.
+/// Assigns `ip` to a host without a broadcast address, then runs the `ip` commands in `others`.
 fn readdress(host: &NetworkNamespace, ip: Ipv4Addr, others: &str) -> anyhow::Result<()> {
     let batch = format!("addr flush dev eth0\naddr add {ip}/24 dev eth0\n{others}");
     host.run(&["ip", "-batch", "-"], &batch).map(drop)
 }
 
-/// Two nodes without seeds.
+/// Creates two nodes without seeds.
 fn without_seeds(others: &str) -> anyhow::Result<Option<TestCluster>> {
     let Some(mut cluster) = on_hosts(2)? else {
         return Ok(None);
@@ -83,7 +83,7 @@ fn broadcast_failure_is_logged_once() -> anyhow::Result<()> {
     let node = cluster.node_mut(0);
     node.start()?;
     node.await_line(&["WARN", BROADCAST_ERROR, "10.99.0.255:8889"])?;
-    // Until it has been tried several times.
+    // Wait for several attempts.
     pause(Duration::from_secs(6));
     ensure!(broadcast_errors(node).len() == 1, "{}", node.output());
     Ok(())

@@ -1,4 +1,4 @@
-//! What a member may claim, and what others make of the rest.
+//! Tests of the limits on the records that a member may share.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -15,14 +15,12 @@ use portolan_testkit::process::wait_for;
 use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
-/// Label that names are in.
 const LABEL: &str = "joyride.host.name";
 
-/// Lets a member have the records of five containers: each has the address of
-/// its name, and the name of its address.
+/// Limits a member to the records of five containers, each with one A and one PTR record.
 const FIVE_CONTAINER_LIMIT: &str = "cluster_max_records 10";
 
-/// How many of these names a node answers.
+/// Counts how many of `names` a node resolves.
 fn answered(node: &TestNode, names: &[String]) -> anyhow::Result<usize> {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let replies = node.probe().sweep(&names, Duration::from_secs(5))?;
@@ -30,19 +28,19 @@ fn answered(node: &TestNode, names: &[String]) -> anyhow::Result<usize> {
     Ok(answered.count())
 }
 
-/// Waits until a node answers so many of these names.
+/// Waits until a node resolves exactly `count` of `names`.
 fn await_answered(node: &TestNode, names: &[String], count: usize) -> anyhow::Result<()> {
     let is_so = || (answered(node, names).ok()? == count).then_some(());
     wait_for(is_so).with_context(|| format!("{:?}\n{}", answered(node, names), node.show_members()))
 }
 
-/// Reloads a node; checks that it took what it was given.
+/// Reloads a node and checks that the new configuration was accepted.
 fn reload(node: &TestNode) -> anyhow::Result<()> {
     ensure!(node.reload()?, "{}", node.output());
     Ok(())
 }
 
-/// Checks that something is counted at a node, and told.
+/// Waits until `metric` is above zero at a node and `line` appears in its log.
 fn ensure_counted_and_logged(node: &TestNode, metric: &str, line: &str) -> anyhow::Result<()> {
     let counted = || (node.metric(metric, &[]).ok()? > 0.0).then_some(());
     wait_for(counted).with_context(|| format!("{metric}\n{}", node.output()))?;
@@ -59,7 +57,7 @@ fn names_outside_the_zones_of_a_node_are_ignored_there() -> anyhow::Result<()> {
         .property("cluster_allowed_zones cluster.test home.test");
     cluster.start()?;
     let node = cluster.node_mut(0);
-    // One container with both kinds of names, and one each.
+    // One container has both kinds of names, and two have one kind each.
     node.run("both", &["in.home.test", "out.example.org"]);
     node.run("in", &["also-in.cluster.test"]);
     node.run("out", &["home.test.example.org"]);
@@ -76,13 +74,13 @@ fn names_outside_the_zones_of_a_node_are_ignored_there() -> anyhow::Result<()> {
         "portolan_cluster_refused_records_total",
         "records of a member ignored",
     )?;
-    // A node is not bound by its own zones.
+    // The allowed zones do not restrict a node's own names.
     cluster.node_mut(1).run("own", &["own.example.org"]);
     let owner = cluster.node(1).settings.host_ip;
     cluster.await_propagation(&all, "own.example.org", &[owner], CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(1).destroy("own");
 
-    // A reload opens and closes them.
+    // A reload widens the zones and narrows them again.
     let narrow = std::mem::replace(&mut cluster.node_mut(1).settings, settings);
     reload(cluster.node(1))?;
     cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
@@ -108,7 +106,7 @@ fn a_member_shares_no_more_records_than_it_may_have() -> anyhow::Result<()> {
         cluster.node_mut(number).start()?;
     }
     await_answered(cluster.node(0), &names, 9)?;
-    // Those that are known are a part, and stay so.
+    // The other node receives a stable subset.
     await_answered(cluster.node(1), &names, 5)?;
     pause(Duration::from_secs(2));
     await_answered(cluster.node(1), &names, 5)?;
@@ -117,7 +115,7 @@ fn a_member_shares_no_more_records_than_it_may_have() -> anyhow::Result<()> {
         "portolan_cluster_unshared_records",
         "more records than a member may have",
     )?;
-    // Where one goes there is room for another.
+    // Removing a name makes room for another.
     cluster.node_mut(0).destroy("many0.cluster.test");
     cluster.node_mut(0).destroy("self");
     await_answered(cluster.node(0), &names, 7)?;
@@ -138,7 +136,7 @@ fn updates_of_a_member_over_the_record_limit_are_ignored() -> anyhow::Result<()>
     let unlimited = cluster.node(1).settings.clone();
     cluster.node_mut(1).settings.property(FIVE_CONTAINER_LIMIT);
     cluster.start()?;
-    // What was known before the excess stays.
+    // Records received before the limit was exceeded stay.
     let mut names = vec![TestCluster::own_name(0)];
     for number in 0..8 {
         let name = format!("many{number}.cluster.test");
@@ -162,7 +160,7 @@ fn updates_of_a_member_over_the_record_limit_are_ignored() -> anyhow::Result<()>
         "{known}\n{}",
         cluster.node(1).show_members()
     );
-    // It is told, and not again and again.
+    // The warning is not repeated endlessly.
     let logged = cluster.node(1).lines();
     let logged = logged.iter().filter(|line| line.contains("member ignored"));
     ensure!(logged.count() < 20, "{}", cluster.node(1).output());
@@ -192,7 +190,7 @@ fn loopback_addresses_are_served_only_by_their_own_node() -> anyhow::Result<()> 
         &[home, known],
         CONVERGENCE_TIMEOUT,
     )?;
-    // The good record of a container is not lost for the bad one.
+    // An invalid record does not suppress the container's valid one.
     cluster.await_propagation(&[1, 2], "mixed.cluster.test", &[known], CONVERGENCE_TIMEOUT)?;
     cluster.await_propagation(&[1, 2], "local.cluster.test", &[], CONVERGENCE_TIMEOUT)?;
     cluster.await_propagation(
@@ -207,7 +205,7 @@ fn loopback_addresses_are_served_only_by_their_own_node() -> anyhow::Result<()> 
     for reply in replies {
         ensure!(reply?.addresses == BTreeSet::new(), "served elsewhere");
     }
-    // Their own nodes do not share them, and say so.
+    // The owning nodes do not share these records, and log a warning.
     for owner in [0, 1] {
         ensure_counted_and_logged(
             cluster.node(owner),

@@ -1,4 +1,4 @@
-//! `portolan members` where there is little to show.
+//! Tests of `portolan members` with no served records or no server.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -9,8 +9,8 @@ use portolan_testkit::process::wait_for;
 use super::fixture::on_loopback;
 use crate::cli::fixture::run;
 
-/// What the first node is shown of the second: how many records, and whether they
-/// are served.
+/// Starts the cluster and waits until the first node lists the second with the `expected` record
+/// count and served flag.
 fn await_second(cluster: &mut TestCluster, expected: (u64, bool)) -> anyhow::Result<()> {
     for number in cluster.all() {
         cluster.node_mut(number).start()?;
@@ -42,7 +42,7 @@ fn a_member_whose_records_are_all_ignored_is_not_served() -> anyhow::Result<()> 
 
 #[test]
 fn connection_error_names_the_source_of_the_address() -> anyhow::Result<()> {
-    // Nobody listens there.
+    // Nothing listens on this port.
     let address = format!("127.0.0.1:{}", free_port());
     let corefile = format!(".:0 {{\n health {address}\n}}\n");
     let files = [("Corefile", &*corefile), ("other", &*corefile)];

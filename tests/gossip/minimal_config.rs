@@ -1,4 +1,4 @@
-//! The Corefile of a cluster as people write it first.
+//! Tests with a typical first Corefile for a cluster.
 
 use std::net::Ipv4Addr;
 
@@ -8,8 +8,8 @@ use portolan_testkit::cluster::TestCluster;
 use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_hosts;
 
-/// The file, but for addresses. `SEEDS` stands for the two others, `NAME` for
-/// the name of the node, `UPSTREAM` for addresses that nobody has.
+/// The Corefile. `SEEDS` is replaced with the two other nodes, `NAME` with the node name, and
+/// `UPSTREAM` with unused addresses.
 const COREFILE: &str = "\
 .:54 {
     docker-cluster {
@@ -36,7 +36,7 @@ const COREFILE: &str = "\
 }
 ";
 
-/// Three nodes with that file.
+/// Creates three nodes that use `COREFILE`.
 fn cluster() -> anyhow::Result<Option<TestCluster>> {
     let Some(mut cluster) = on_hosts(3)? else {
         return Ok(None);
@@ -84,7 +84,7 @@ fn typical_corefile_forms_a_cluster() -> anyhow::Result<()> {
             2 * CONVERGENCE_TIMEOUT,
         )?;
     }
-    // Both have it, and one lets it go.
+    // Two nodes provide a name, and then one removes it.
     for number in [0, 1] {
         cluster.node_mut(number).run("both", &["both.ilude.com"]);
     }

@@ -1,4 +1,5 @@
-//! Members of the first release (commit 4c87155) and of today, while hosts are upgraded.
+//! Tests of clusters that mix the first release (commit 4c87155) with the current version during an
+//! upgrade.
 
 use std::env;
 use std::fs;
@@ -18,14 +19,14 @@ use super::fixture::on_hosts;
 use crate::publish::fixture::container;
 use crate::publish::mock::MockProviders;
 
-/// Names the server of the first release.
+/// The environment variable with the path to the first release's binary.
 const OLD_MEMBER: &str = "PORTOLAN_OLD_MEMBER";
 
-/// Queries a second at each node.
+/// The query rate at each node, in queries per second.
 const RATE: u32 = 50;
 
-/// The nodes that are of the first release at first: each has one of today before it,
-/// which is restarted first.
+/// The nodes that initially run the first release. Each follows a current node, which is restarted
+/// before it.
 const OLD: [usize; 2] = [1, 3];
 
 #[test]
@@ -33,9 +34,9 @@ fn hosts_are_upgraded_one_by_one_and_no_name_is_lost() -> anyhow::Result<()> {
     let Some((mut cluster, programs)) = with_old(4, &OLD)? else {
         return Ok(());
     };
-    // Without it, no container waits to be restarted.
+    // Without a linger time, a restarting container's name would not be kept.
     cluster.node_mut(0).settings.property("linger 500ms");
-    // Those of today publish meanwhile.
+    // A current node publishes during the test.
     let host = cluster.node(0).host().clone();
     let Some(mock) = host.enter(MockProviders::start)? else {
         return Ok(());
@@ -67,12 +68,13 @@ fn three_members_of_the_first_release_are_upgraded_and_lose_no_query() -> anyhow
     upgrade(&mut cluster, &programs, &all)
 }
 
-/// Hosts of which some run the first release, and the directory of links to their programs;
-/// nothing where that cannot be had, which is said.
+/// Creates a cluster in which the nodes in `numbers` run the first release, and a directory with
+/// symlinks to their binaries. Returns `None`, after printing a notice, if a prerequisite is
+/// missing.
 #[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
 fn with_old(count: usize, numbers: &[usize]) -> anyhow::Result<Option<(TestCluster, TempDir)>> {
     let Some(old) = env::var_os(OLD_MEMBER) else {
-        // Nor does CI have one.
+        // CI does not have that binary either.
         eprintln!("skipped: needs {OLD_MEMBER}: just old-member");
         return Ok(None);
     };
@@ -92,14 +94,15 @@ fn with_old(count: usize, numbers: &[usize]) -> anyhow::Result<Option<(TestClust
     for number in cluster.all() {
         let node = cluster.node_mut(number);
         node.put("own", &[&format!("own{number}.cluster.test")]);
-        // A name of all, and one of each release.
+        // One name that all nodes share, and one for each half of the cluster.
         node.put("all", &["all.cluster.test"]);
         node.put("half", &[&format!("half{}.cluster.test", number % 2)]);
     }
     Ok(Some((cluster, programs)))
 }
 
-/// Gives some hosts today's program, and restarts all in turn while the others are asked.
+/// Switches the nodes in `numbers` to the current binary, and restarts all nodes in turn under a
+/// query load.
 #[expect(clippy::print_stdout, reason = "figures are for people")]
 fn upgrade(cluster: &mut TestCluster, programs: &TempDir, numbers: &[usize]) -> anyhow::Result<()> {
     for &number in numbers {
@@ -138,8 +141,8 @@ fn upgrade(cluster: &mut TestCluster, programs: &TempDir, numbers: &[usize]) -> 
     Ok(())
 }
 
-/// A container of a node of today is being restarted: others of today answer for it
-/// meanwhile, and those of the first release as soon as it runs again.
+/// Checks the name of a restarting container on a current node: current nodes keep serving it, and
+/// first-release nodes serve it once it runs again.
 fn share_a_container_that_is_being_restarted(cluster: &TestCluster) -> anyhow::Result<()> {
     let name = "crash.cluster.test";
     let node = cluster.node(0);
@@ -158,7 +161,7 @@ fn share_a_container_that_is_being_restarted(cluster: &TestCluster) -> anyhow::R
         .map(drop)
 }
 
-/// The program that a node runs.
+/// Returns the path of the executable that a node is running.
 fn program_of(node: &TestNode) -> anyhow::Result<PathBuf> {
     Ok(fs::read_link(format!(
         "/proc/{}/exe",

@@ -1,4 +1,4 @@
-//! A member whose host gets its address late, and then another one.
+//! Tests of a member whose host gets its address late and later changes it.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -18,10 +18,10 @@ use portolan_testkit::process::wait_for;
 
 use super::fixture::on_hosts;
 
-/// How long the names of a member may point elsewhere.
+/// The longest time that a member's names may keep an old address.
 const UPDATE_DEADLINE: Duration = Duration::from_secs(5);
 
-/// A member that finds out its addresses.
+/// A Corefile that detects the host's addresses.
 const COREFILE: &str = "\
 .:53 {
     docker-cluster {
@@ -37,7 +37,7 @@ const COREFILE: &str = "\
 }
 ";
 
-/// Gives a host other addresses, on the card that it has.
+/// Replaces the addresses of a host's interface.
 fn set_addresses(host: &NetworkNamespace, v4: &str, v6: &str) -> anyhow::Result<()> {
     host.run(
         &["ip", "addr", "flush", "dev", "eth0", "scope", "global"],
@@ -55,7 +55,7 @@ fn set_addresses(host: &NetworkNamespace, v4: &str, v6: &str) -> anyhow::Result<
     Ok(())
 }
 
-/// What a node says of a name.
+/// Returns the IPv4 and IPv6 addresses that a node gives for `name`.
 fn resolve(cluster: &TestCluster, node: usize, name: &str) -> anyhow::Result<Vec<IpAddr>> {
     let host = cluster.node(node).host();
     let mut found = Vec::new();
@@ -111,7 +111,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
             "{v4}: {:?}",
             start.elapsed()
         );
-        // Nobody gives up a member for being where it was.
+        // The member is not declared dead because its old address is unreachable.
         while start.elapsed() < Duration::from_secs(8) {
             ensure!(is_known(0, &expected), "{}", cluster.node(0).output());
             pause(Duration::from_millis(50));
@@ -135,7 +135,7 @@ fn each_reason_for_not_joining_yet_is_logged_once_timing() -> anyhow::Result<()>
     node.start()?;
     node.await_line(&["no member of the cluster yet"])?;
     set_addresses(&late, "10.99.0.2", "2001:db8:1::2")?;
-    // It is tried every second.
+    // The node retries every second.
     pause(Duration::from_millis(3_500));
     let lines = cluster.node(1).lines();
     let logged = lines

@@ -1,5 +1,5 @@
-//! Names that several nodes have: Joyride deletes them everywhere when the
-//! container of one of them stops.
+//! Tests of names that several nodes provide. Joyride deletes such a name everywhere when one of
+//! its containers stops.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::DETECTION_TIMEOUT;
 use super::fixture::on_loopback;
 
-/// A name that two nodes have.
+/// A name that two nodes provide.
 const SHARED: &str = "shared.cluster.test";
 
-/// Three nodes, of which the first two have a name in common.
+/// Starts three nodes, of which the first two provide `SHARED`.
 fn cluster() -> anyhow::Result<TestCluster> {
     let mut cluster = on_loopback(3)?;
     for number in [0, 1] {
@@ -26,8 +26,8 @@ fn cluster() -> anyhow::Result<TestCluster> {
     Ok(cluster)
 }
 
-/// Asks the third node for the name, again and again; the first node has it
-/// all the time, the second perhaps.
+/// Starts a query load for `SHARED` on the third node. Every answer must contain the first node's
+/// address and may contain the second's.
 fn start_load(cluster: &TestCluster) -> anyhow::Result<LoadGenerator> {
     let all = cluster.expected(&cluster.all());
     let bounds = AnswerBounds::exactly(all.clone());

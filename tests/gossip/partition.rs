@@ -1,4 +1,4 @@
-//! Networks that fall apart, and what holds together all the same.
+//! Tests of full and partial network partitions.
 
 use std::time::Duration;
 
@@ -20,8 +20,7 @@ fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
     cluster.start()?;
     let start = clock();
     cluster.network()?.split(1)?;
-    // What changes on either side is right there, and what the other side had
-    // is withdrawn.
+    // Each side serves its own changes and withdraws the other side's names.
     cluster.node_mut(0).run("left", &["left.cluster.test"]);
     cluster.node_mut(1).run("right", &["right.cluster.test"]);
     cluster.node_mut(2).destroy("self");
@@ -51,7 +50,7 @@ fn nodes_without_a_direct_link_sync_through_others() -> anyhow::Result<()> {
         } else {
             network.block(0, 1)?;
         }
-        // Long enough to be found dead by those who do not ask others.
+        // Run long enough that a node without indirect probes would be declared dead.
         for step in 0..6 {
             let name = format!("new{round}-{step}.cluster.test");
             cluster.node_mut(step % 2).run(&name, &[&name]);

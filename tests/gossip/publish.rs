@@ -1,4 +1,4 @@
-//! One member publishes for all.
+//! Tests of publishing in a cluster, where one elected member publishes for all.
 
 use anyhow::ensure;
 use portolan_testkit::cluster::TestCluster;
@@ -14,10 +14,10 @@ use crate::publish::fixture::eventually;
 use crate::publish::fixture::soak_time;
 use crate::publish::mock::MockProviders;
 
-/// The account at the mock.
+/// The account on the mock provider.
 const ACCOUNT: &str = "webhook";
 
-/// The addresses of the name that three hosts have.
+/// The published records of the name that all three hosts provide.
 const ALL: &str = "A 10.0.0.1 A 10.0.0.2 A 10.0.0.3";
 
 #[test]
@@ -27,9 +27,9 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     };
     let mut cluster = on_loopback(3)?;
     prepare(&mut cluster, &mock.directive(ACCOUNT, ""));
-    // Its names are published all the same.
+    // The third node has no publisher, but its names are still published.
     cluster.node_mut(2).settings.directives.clear();
-    // The second one makes the common name, and the first one changes it.
+    // The second node creates the shared name, and the first one later updates it.
     cluster.node_mut(1).start()?;
     mock.await_values(ACCOUNT, "all", "A 10.0.0.2")?;
     cluster.node_mut(0).start()?;
@@ -121,7 +121,7 @@ fn a_partition_deletes_nothing() -> anyhow::Result<()> {
     let Some(mut cluster) = on_hosts(4)? else {
         return Ok(());
     };
-    // The last host has the provider, and no member.
+    // The last host runs the mock provider instead of a member.
     let host = cluster.node(3).host().clone();
     let Some(mock) = host.enter(|| MockProviders::start_at("0.0.0.0"))? else {
         return Ok(());
@@ -233,7 +233,7 @@ fn names_of_the_files_of_a_standby_are_published() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Gives each node a directive, a name of its own, and one of all.
+/// Gives each node `directive` and a container with one name of its own and one shared name.
 fn prepare(cluster: &mut TestCluster, directive: &str) {
     for (n, node) in (1..).zip(cluster.nodes_mut()) {
         node.settings.directives.push(directive.to_owned());
@@ -245,7 +245,7 @@ fn prepare(cluster: &mut TestCluster, directive: &str) {
     }
 }
 
-/// Waits until these of the first nodes publish.
+/// Waits until the publishers of the first nodes are active or on standby as `wanted` specifies.
 fn await_active(cluster: &TestCluster, wanted: &[bool]) -> anyhow::Result<()> {
     eventually(|| {
         for (node, wanted) in cluster.nodes().iter().zip(wanted) {
@@ -259,7 +259,7 @@ fn await_active(cluster: &TestCluster, wanted: &[bool]) -> anyhow::Result<()> {
     })
 }
 
-/// Waits for a line of a node's log, for longer than a death goes unnoticed.
+/// Waits for a log line of a node, for longer than failure detection takes.
 fn await_line(node: &TestNode, words: &[&str]) -> anyhow::Result<String> {
     eventually(|| node.await_line(words))
 }

@@ -1,4 +1,4 @@
-//! What a reload changes of a member, and what it cannot.
+//! Tests of which cluster settings a reload can change.
 
 use std::fs;
 use std::path::Path;
@@ -20,14 +20,12 @@ use tempfile::TempDir;
 use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
-/// A key.
 const OLD_KEY: &str = "0123456789abcdef";
 
-/// The key that takes its place.
 const NEW_KEY: &str = "a passphrase that came later";
 
-/// Begins to ask a node for the names that all have from the start, which all
-/// stay.
+/// Starts a query load on node `number` for the initial names of `owners`, which must always
+/// resolve.
 fn start_load(
     cluster: &TestCluster,
     number: usize,
@@ -43,21 +41,21 @@ fn start_load(
     cluster.node(number).load(&plan, judge)
 }
 
-/// Reloads a node; checks that it took what it was given.
+/// Reloads a node and checks that the new configuration was accepted.
 fn reload(cluster: &TestCluster, number: usize) -> anyhow::Result<()> {
     let node = cluster.node(number);
     ensure!(node.reload()?, "{}", node.output());
     Ok(())
 }
 
-/// Reloads a node; checks that it keeps what it had, and says why.
+/// Reloads a node and checks that it rejects the change because it requires a restart.
 fn ensure_refused(cluster: &TestCluster, number: usize) -> anyhow::Result<()> {
     let node = cluster.node(number);
     ensure!(!node.reload()?, "{}", node.output());
     node.await_line(&["requires a restart"]).map(drop)
 }
 
-/// The TTL that a node gives with a name.
+/// Returns the TTL with which a node answers `name`.
 fn ttl(cluster: &TestCluster, number: usize, name: &str) -> anyhow::Result<u32> {
     let client = DnsClient::udp(cluster.node(number).host().dns);
     let response = client.query(name, RecordType::A)?;
@@ -65,10 +63,10 @@ fn ttl(cluster: &TestCluster, number: usize, name: &str) -> anyhow::Result<u32> 
     Ok(record.ttl)
 }
 
-/// The id of the first node, as the second knows it.
+/// Returns the first node's member ID as the second node lists it.
 fn first_id(cluster: &TestCluster) -> anyhow::Result<String> {
     let name = &cluster.node(0).settings.name;
-    // What is shown is as old as 100 ms.
+    // The member list may be up to 100 ms old.
     let only = || {
         let mut members = cluster.node(1).members().ok()?;
         members.retain(|member| member.name == *name);
@@ -106,14 +104,14 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
         for number in friends {
             write(&file(number), keys)?;
             reload(&cluster, number)?;
-            // Names cross while some are ahead of others.
+            // Names replicate while the nodes are at different steps of the rotation.
             let name = format!("step{step}-{number}.cluster.test");
             cluster.node_mut(number).run(&name, &[&name]);
             cluster.settle(&friends, &cluster.expected(&friends), CONVERGENCE_TIMEOUT)?;
         }
     }
     load.stop().ensure_all_correct(50)?;
-    // Who starts with the new key is one of them; who has the old one is not.
+    // A node that starts with the new key joins; one with the old key does not.
     cluster.node_mut(1).stop()?;
     cluster.settle(&[0], &cluster.expected(&[0, 2]), CONVERGENCE_TIMEOUT)?;
     cluster.node_mut(1).start()?;
@@ -174,7 +172,7 @@ fn a_reload_keeps_the_member_and_shares_what_it_changes() -> anyhow::Result<()> 
     pause(Duration::from_secs(1));
     load.stop().ensure_all_correct(50)?;
 
-    // Other labels make other names.
+    // Changing the label changes which names are shared.
     let other = FakeContainer::new("other", "test.name", "other.cluster.test");
     cluster.node(0).control().run(other);
     cluster.node_mut(0).settings.property("label test.name");

@@ -1,4 +1,4 @@
-//! Nodes that are back before anybody noticed.
+//! Tests of nodes that restart before their failure is detected.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn a_restart_faster_than_detection_neither_flaps_nor_loses() -> anyhow::Result<(
         cluster.settle(&all, &expected, CONVERGENCE_TIMEOUT)?;
         pause(Duration::from_secs(1));
     }
-    // The dead instances are found dead meanwhile.
+    // Wait until the killed instances have been declared dead.
     pause(Duration::from_secs(12));
     let report = load.stop();
     report.ensure_all_correct(1_000).with_context(|| {
@@ -47,7 +47,7 @@ fn node_stopped_during_startup_announces_its_leave() -> anyhow::Result<()> {
     cluster.node(0).await_ready()?;
     let node = cluster.node_mut(1);
     node.start()?;
-    // It waits for what the other knows, and serves nobody yet.
+    // The node is still waiting for the other's records and is not serving yet.
     node.await_line(&["member joined"])?;
     node.stop()?;
     cluster.node(0).await_line(&["member leaves", "node2"])?;
@@ -66,7 +66,7 @@ fn name_removed_while_its_node_was_down_stays_removed() -> anyhow::Result<()> {
     cluster.node_mut(0).start()?;
     let all = cluster.all();
     cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
-    // Nobody hands it back.
+    // No other member restores the name in a full exchange.
     pause(FULL_EXCHANGE_WAIT);
     cluster.settle(&all, &cluster.expected(&all), Duration::ZERO)?;
     Ok(())

@@ -1,4 +1,4 @@
-//! All nodes are restarted, one after another, while all answer.
+//! Tests a rolling restart of all nodes under a query load.
 
 use anyhow::ensure;
 use portolan_testkit::cluster::restart_all;
@@ -6,7 +6,7 @@ use portolan_testkit::cluster::restart_all;
 use super::fixture::on_loopback;
 use super::fixture::report;
 
-/// Queries a second at each node.
+/// The query rate at each node, in queries per second.
 const RATE: u32 = 100;
 
 #[test]
@@ -20,7 +20,7 @@ fn a_rolling_restart_loses_no_query_and_answers_none_wrongly() -> anyhow::Result
                 &[&format!("c{container}-{number}.cluster.test")],
             );
         }
-        // A name of all, and one of two.
+        // One name that all nodes share, and one for each pair.
         node.put("all", &["all.cluster.test"]);
         node.put("pair", &[&format!("pair{}.cluster.test", number / 2)]);
     }

@@ -1,4 +1,5 @@
-//! A secondary that asks two members in turn, which no real one can be made to do.
+//! Tests with a simulated secondary that alternates between two members, which real secondaries
+//! cannot be made to do.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -11,14 +12,13 @@ use super::fixture::{DETECTION_TIMEOUT, on_loopback};
 use crate::publish::fixture::soak_time;
 use crate::support::{dig, needs};
 
-/// A copy of `cluster.test`, kept by IXFR (RFC 1995).
+/// A minimal secondary for `cluster.test` that is updated by IXFR (RFC 1995).
 #[derive(Debug, Default)]
 struct IxfrSecondary {
-    /// Its serial.
     serial: u32,
-    /// Its records but for the SOA, word by word.
+    /// The records other than the SOA, each split into fields.
     records: BTreeSet<Vec<String>>,
-    /// How many transfers were incremental.
+    /// The number of incremental transfers so far.
     incremental: usize,
 }
 
@@ -73,10 +73,9 @@ fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Resul
     Ok(())
 }
 
-// === impl Secondary ===
-
 impl IxfrSecondary {
-    /// Takes what a member has beyond the copy. Fails if a change does not fit the copy.
+    /// Transfers the zone's changes from `member`. Fails if a change does not apply to the current
+    /// records.
     fn refresh(&mut self, member: SocketAddr) -> anyhow::Result<()> {
         let question = match self.records.is_empty() {
             true => "axfr".to_owned(),
@@ -111,7 +110,7 @@ impl IxfrSecondary {
         Ok(())
     }
 
-    /// The owners of its records, sorted.
+    /// Returns the owner names of the records, sorted.
     fn names(&self) -> impl Iterator<Item = &String> {
         self.records.iter().map(|record| &record[0])
     }

@@ -1,4 +1,4 @@
-//! How fast a name comes and goes everywhere.
+//! Tests of how quickly names are added and removed across the cluster.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 use super::fixture::report;
 
-/// Names of the node that has many.
+/// The number of names on the node with many names.
 const MANY: usize = 10_000;
 
-/// Starts and stops a container at one node after another; checks that every
-/// node answers its name, and that none does afterwards.
+/// Starts and stops a container on each node in turn, and checks that its name appears on all nodes
+/// and disappears again within `limit`.
 fn names_come_and_go(nodes: usize, rounds: usize, limit: Duration) -> anyhow::Result<()> {
     let mut cluster = on_loopback(nodes)?;
     let mut joined = DurationSeries::default();
@@ -32,7 +32,7 @@ fn names_come_and_go(nodes: usize, rounds: usize, limit: Duration) -> anyhow::Re
         let host_ip = cluster.node(number).settings.host_ip;
         let times = cluster.await_propagation(&all, &name, &[host_ip], CONVERGENCE_TIMEOUT)?;
         added.extend(times.into_iter().max());
-        // Changes in a row are sent together: this is about single ones.
+        // Consecutive changes are batched; pause to measure them individually.
         pause(Duration::from_millis(50));
         cluster.node_mut(number).destroy(&name);
         let times = cluster.await_propagation(&all, &name, &[], CONVERGENCE_TIMEOUT)?;
@@ -85,7 +85,7 @@ fn a_node_with_10000_names_shares_them_all() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One in a hundred of the many names.
+/// Returns the expected answers for every hundredth of the many names.
 fn sample(cluster: &TestCluster) -> ExpectedRecords {
     let mut sample = ExpectedRecords::default();
     for number in (0..MANY).step_by(100).chain([MANY - 1]) {

@@ -1,4 +1,4 @@
-//! What people and machines are shown of a cluster.
+//! Tests of the cluster's member list and metrics.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,21 +14,21 @@ use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 use crate::support::portolan;
 
-/// The page about metrics.
+/// The metrics reference page.
 const PAGE: &str = include_str!("../../docs/reference/metrics.md");
 
-/// What the command says that shows members, and whether it succeeds.
+/// Runs `portolan members` and returns whether it succeeded, and its output.
 fn run_members(arguments: &[&str]) -> anyhow::Result<(bool, String)> {
     let arguments = [&["members"], arguments].concat();
     let mut process = portolan().args(arguments).start()?;
     let status = process.wait()?;
-    // The last lines may come a little later than the end.
+    // The last lines may arrive shortly after the process exits.
     wait_for(|| (!process.lines().is_empty()).then_some(()));
     portolan_testkit::process::pause(Duration::from_millis(50));
     Ok((status.success(), process.lines().join("\n")))
 }
 
-/// Whether a table has a line for each node, itself first.
+/// Returns whether `table` has one row for each node, with the queried node first.
 fn shows_all(cluster: &TestCluster, asked: usize, table: &str) -> bool {
     let rows: Vec<Vec<&str>> = table
         .lines()
@@ -49,7 +49,7 @@ fn shows_all(cluster: &TestCluster, asked: usize, table: &str) -> bool {
         && cluster.nodes().iter().all(has_row)
 }
 
-/// The families of metrics that the page tells of, each with its labels.
+/// Returns the cluster metric families that the reference page documents, each with its labels.
 fn families() -> Vec<(&'static str, &'static str)> {
     PAGE.lines()
         .filter(|line| line.starts_with("| `portolan_cluster_"))
@@ -85,7 +85,7 @@ fn the_command_lists_members_as_a_table_and_as_json() -> anyhow::Result<()> {
             "{json}"
         );
     }
-    // One that died is told.
+    // A killed member is listed as failed.
     cluster.node_mut(2).kill()?;
     let address = cluster.node(0).host().admin.to_string();
     let is_listed_as_failed = || {
@@ -94,7 +94,7 @@ fn the_command_lists_members_as_a_table_and_as_json() -> anyhow::Result<()> {
         row.contains(" failed ").then_some(())
     };
     wait_for(is_listed_as_failed).with_context(|| cluster.node(0).show_members())?;
-    // Nobody there.
+    // The command fails if no server is running.
     let (is_fine, text) = run_members(&[&cluster.node(2).host().admin.to_string()])?;
     ensure!(!is_fine, "{text}");
     Ok(())
@@ -107,7 +107,7 @@ fn every_metric_of_the_page_is_there_and_no_other() -> anyhow::Result<()> {
     cluster.node_mut(1).run("new", &["new.cluster.test"]);
     let all = cluster.all();
     cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
-    // What is shown is as old as 100 ms.
+    // The metrics may be up to 100 ms old.
     let alive = r#"state="alive""#;
     let alive = || cluster.node(0).metric("portolan_cluster_members", &[alive]);
     wait_for(|| (alive().ok()? == 1.0).then_some(())).with_context(|| format!("{:?}", alive()))?;

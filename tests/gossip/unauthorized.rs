@@ -1,4 +1,4 @@
-//! Nodes that are not to share anything.
+//! Tests that nodes with the wrong key, label or network exchange no names with the cluster.
 
 use std::time::Duration;
 
@@ -12,17 +12,15 @@ use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 
-/// A key.
 const KEY: &str = "0123456789abcdef";
 
-/// Another key.
 const OTHER_KEY: &str = "fedcba9876543210fedcba9876543210";
 
-/// How long strangers try.
+/// The time that unauthorized nodes get to try joining.
 const JOIN_ATTEMPT_TIME: Duration = Duration::from_secs(12);
 
-/// Starts two nodes that are friends and others that are strangers; checks
-/// that no name crosses, whatever happens.
+/// Starts the cluster and checks that the first two nodes share names with each other and with no
+/// other node.
 fn ensure_apart(cluster: &mut TestCluster) -> anyhow::Result<()> {
     for number in cluster.all() {
         cluster.node_mut(number).start()?;
@@ -45,8 +43,7 @@ fn ensure_apart(cluster: &mut TestCluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until a stranger says why it cannot join, or a friend why it lets
-/// somebody be, in words that have this one.
+/// Waits until the unauthorized node or a member logs a join failure that contains `word`.
 fn await_reason(cluster: &TestCluster, stranger: usize, word: &str) -> anyhow::Result<()> {
     let is_reason = |line: &String| {
         let is_seen = line.contains("\"WARN\"") || line.contains("\"INFO\"");

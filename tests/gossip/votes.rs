@@ -1,4 +1,4 @@
-//! Members that see targets differently.
+//! Tests of health-check voting when members see targets differently.
 
 use std::net::Ipv4Addr;
 
@@ -105,7 +105,7 @@ fn name_on_two_hosts_drops_a_dead_host_and_keeps_both_if_both_are_dead() -> anyh
     await_everywhere(&cluster, "app.test", &hosts)
 }
 
-/// Waits until all members answer a name with these addresses.
+/// Waits until all members resolve `name` to `wanted`.
 fn await_everywhere(cluster: &TestCluster, name: &str, wanted: &[Ipv4Addr]) -> anyhow::Result<()> {
     eventually(|| {
         for node in cluster.nodes() {

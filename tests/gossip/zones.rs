@@ -1,5 +1,5 @@
-//! Zones that all members serve: one serial for one content, so that secondaries may ask
-//! any of them.
+//! Tests that all members use the same serial for the same zone contents, so that secondaries can
+//! use any of them.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -9,7 +9,7 @@ use portolan_testkit::process::wait_for;
 use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
-/// Waits until all members have one serial that is above another one.
+/// Waits until all members have the same serial, greater than `above`, and returns it.
 fn agreed(cluster: &TestCluster, above: f64) -> anyhow::Result<f64> {
     let serial = |number| {
         let node = cluster.node(number);
@@ -48,7 +48,7 @@ fn members_use_the_same_serial_for_the_same_contents() -> anyhow::Result<()> {
         cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
         serial = agreed(&cluster, serial)?;
     }
-    // Whoever comes back takes over what the others have.
+    // A restarted member adopts the others' serial.
     cluster.node_mut(1).kill()?;
     cluster.node_mut(1).start()?;
     cluster.node(1).await_ready()?;

@@ -1,4 +1,4 @@
-//! Lists and watches, and what the API server is asked.
+//! Tests of the list and watch requests sent to the API server.
 
 use std::time::Duration;
 
@@ -83,7 +83,7 @@ fn timing_watch_resumes_from_its_bookmark_and_relists_only_after_410() -> anyhow
     let objects = [service("web", A1)];
     let (api, server) = start("resources Service", &objects)?;
     server.await_metric("connected", "", 1)?;
-    // A watch that ends within a second has failed.
+    // A watch that ends within a second is treated as failed.
     pause(Duration::from_millis(1_100));
     api.put(&object("Node", "/other"));
     api.hang_up();

@@ -1,4 +1,4 @@
-//! The directive as a Corefile and as TOML, and mistakes in it.
+//! Tests of the `k8s_gateway` directive in Corefile and TOML form, and of its configuration errors.
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
@@ -8,7 +8,7 @@ use super::fixture::{A1, api, directive};
 use crate::cli::fixture::{ServerPorts, run};
 use crate::support::portolan;
 
-/// Every property.
+/// A value for every property, separated by semicolons or newlines.
 const EVERYTHING: &str = "resources Ingress Service HTTPRoute TLSRoute GRPCRoute DNSEndpoint Node
     ttl 30; negative_ttl 5; apex dns.one; secondary dns.two; kubeconfig kubeconfig test
     namespaces prod; ingressClasses a b; gatewayClasses c d; gateways prod/e f

@@ -1,4 +1,4 @@
-//! TLS and tokens: from a kubeconfig, and as a pod has them.
+//! Tests of TLS and tokens, both from a kubeconfig and from a pod's service account.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ use super::fixture::{A2, KubernetesFixture, api, directive};
 use crate::cli::fixture::{BINARY, ServerPorts};
 use crate::support::{needs, needs_root};
 
-/// What the chart of `k8s_gateway` writes.
+/// The Corefile that the Helm chart of `k8s_gateway` generates.
 const CHART: &str = ".:1053 {
     k8s_gateway example.org {
         apex k8s-gateway.network
@@ -36,7 +36,7 @@ const CHART: &str = ".:1053 {
     loadbalance
 }";
 
-/// Runs its arguments with the files of a pod, within a mount namespace of its own.
+/// A script that runs its arguments with a pod's files, in a private mount namespace.
 const POD: &str = r#"set -e
 mount --bind resolv.conf /etc/resolv.conf
 mount -t tmpfs tmpfs /var/run
@@ -70,7 +70,7 @@ async fn the_corefile_of_the_chart_runs_in_a_pod_whose_token_is_renewed() -> any
         check.lines()
     );
 
-    // Ports and upstream are those of this test.
+    // Substitute this test's ports and upstream.
     let (ports, upstream) = (ServerPorts::choose(), FakeUpstream::answering().await?);
     let corefile = CHART
         .replace("1053", "@dns")
@@ -121,7 +121,7 @@ fn the_server_has_to_prove_its_name_and_the_token_stays_out_of_the_log() -> anyh
     Ok(())
 }
 
-/// An API server that wants the token `first`, behind TLS for a name.
+/// Starts an API server that requires the token `first`, behind TLS with a certificate for `name`.
 async fn secured(name: &str) -> anyhow::Result<(FakeKubernetes, TestAuthority, TlsFront)> {
     let (api, authority) = (api(&[service("web", A2)])?, TestAuthority::new()?);
     api.require_token("first");

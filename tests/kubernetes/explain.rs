@@ -1,4 +1,4 @@
-//! What `explain`, `records` and `status` tell.
+//! Tests of what `explain`, `records` and `status` report about Kubernetes objects.
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::ApiFault;

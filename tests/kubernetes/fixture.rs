@@ -1,4 +1,4 @@
-//! A server that follows a fake API server, and what it answers.
+//! A server that watches a fake API server, and helpers to check its answers.
 
 use anyhow::ensure;
 use hickory_proto::op::{Message, ResponseCode};
@@ -13,30 +13,26 @@ use crate::dns::upstream::ScriptedUpstream;
 use crate::publish::fixture::eventually;
 use crate::publish::mock::TOKEN;
 
-/// An address.
 pub(super) const A1: &str = "192.0.2.1";
 
-/// A second one.
 pub(super) const A2: &str = "192.0.2.2";
 
-/// Both.
+/// `A1` and `A2` as one expected answer.
 pub(super) const BOTH: &str = "192.0.2.1 192.0.2.2";
 
-/// What the upstream answers.
+/// The address that the upstream returns for every name.
 pub(super) const UPSTREAM: &str = "198.51.100.1";
 
-/// All kinds that give names.
+/// A `resources` property with every kind that provides names.
 pub(super) const ALL: &str = "resources Ingress Service HTTPRoute TLSRoute GRPCRoute TCPRoute UDPRoute Gateway DNSEndpoint Node";
 
-/// A server with an upstream.
+/// A Portolan server with a Kubernetes source and a fake upstream.
 pub(super) struct KubernetesFixture {
-    /// The server.
     pub(super) site: ServerFixture,
-    /// Its upstream.
     upstream: ScriptedUpstream,
 }
 
-/// An API server with these objects.
+/// Starts a fake API server with `objects`.
 pub(super) fn api(objects: &[Value]) -> anyhow::Result<FakeKubernetes> {
     let api = FakeKubernetes::start()?;
     for object in objects {
@@ -45,7 +41,7 @@ pub(super) fn api(objects: &[Value]) -> anyhow::Result<FakeKubernetes> {
     Ok(api)
 }
 
-/// An API server with these objects, and a server that knows them.
+/// Starts a fake API server with `objects`, and a server that has listed them.
 pub(super) fn start(
     properties: &str,
     objects: &[Value],
@@ -55,12 +51,13 @@ pub(super) fn start(
     Ok((api, server))
 }
 
-/// The directive for `example.org`; a semicolon ends a line.
+/// Returns a `k8s_gateway` directive for `example.org`. Semicolons are later replaced with
+/// newlines.
 pub(super) fn directive(properties: &str) -> String {
     format!("k8s_gateway example.org {{; kubeconfig kubeconfig; linger 0s; {properties}; }};")
 }
 
-/// Waits until something holds.
+/// Waits until `holds` returns true. `what` describes the condition in the error.
 pub(super) fn until(what: &str, holds: impl Fn() -> bool) -> anyhow::Result<()> {
     eventually(|| {
         ensure!(holds(), "waited in vain: {what}");
@@ -68,10 +65,8 @@ pub(super) fn until(what: &str, holds: impl Fn() -> bool) -> anyhow::Result<()> 
     })
 }
 
-// === impl Server ===
-
 impl KubernetesFixture {
-    /// Starts one with these directives.
+    /// Starts a server with `directives`.
     pub(super) fn start(kubeconfig: &str, directives: &str) -> anyhow::Result<Self> {
         let upstream = ScriptedUpstream::start(|query| {
             ReplyBuilder::to(query).a([198, 51, 100, 1], 60).send()
@@ -82,19 +77,19 @@ impl KubernetesFixture {
         Ok(Self { site, upstream })
     }
 
-    /// Starts one, and waits until it is ready.
+    /// Starts a server and waits until it is ready.
     pub(super) fn ready(api: &FakeKubernetes, directives: &str) -> anyhow::Result<Self> {
         let server = Self::start(&api.kubeconfig(), directives)?;
         until("ready", || server.is_ready())?;
         Ok(server)
     }
 
-    /// Whether `/ready` says so.
+    /// Returns whether `/ready` responds with 200.
     pub(super) fn is_ready(&self) -> bool {
         matches!(self.site.ready(), Ok((200, _)))
     }
 
-    /// Has it take other directives.
+    /// Reloads the server with new `directives`.
     pub(super) fn reload(&self, directives: &str) -> anyhow::Result<()> {
         let before = self.site.count("Reloading complete");
         self.site.rewrite(&corefile(directives, &self.upstream))?;
@@ -102,7 +97,7 @@ impl KubernetesFixture {
         self.site.await_count("Reloading complete", before + 1)
     }
 
-    /// The response to `NAME [TYPE]`. A name without a final dot is below `example.org`.
+    /// Sends the query `NAME [TYPE]`. A name without a trailing dot is relative to `example.org`.
     pub(super) fn query(&self, question: &str) -> anyhow::Result<Message> {
         let (name, rtype) = question.split_once(' ').unwrap_or((question, "A"));
         let zone = if name.ends_with('.') {
@@ -116,7 +111,7 @@ impl KubernetesFixture {
             .query(&format!("{name}{zone}"), rtype.parse()?)
     }
 
-    /// The sorted values of an answer, or its code.
+    /// Returns the sorted answer values, or else `NODATA` or the rcode.
     pub(super) fn values(&self, question: &str) -> anyhow::Result<String> {
         let response = self.query(question)?;
         let mut values: Vec<_> = response
@@ -132,7 +127,7 @@ impl KubernetesFixture {
         })
     }
 
-    /// Fails unless that is the answer now.
+    /// Checks that the answer to `question` is `wanted` now.
     pub(super) fn ensure_answer(&self, question: &str, wanted: &str) -> anyhow::Result<()> {
         let found = self.values(question)?;
         ensure!(
@@ -143,12 +138,12 @@ impl KubernetesFixture {
         Ok(())
     }
 
-    /// Waits until that is the answer.
+    /// Waits until the answer to `question` is `wanted`.
     pub(super) fn await_answer(&self, question: &str, wanted: &str) -> anyhow::Result<()> {
         eventually(|| self.ensure_answer(question, wanted))
     }
 
-    /// The sum of the series of `portolan_kubernetes_FAMILY` that contain a text.
+    /// Returns the sum of the series of `portolan_kubernetes_FAMILY` that contain `label`.
     pub(super) fn metric(&self, family: &str, label: &str) -> anyhow::Result<f64> {
         sum(
             &self.site.metrics()?,
@@ -157,7 +152,8 @@ impl KubernetesFixture {
         )
     }
 
-    /// Waits until that sum has a value.
+    /// Waits until the sum of the series of `portolan_kubernetes_FAMILY` that contain `label`
+    /// equals `wanted`.
     pub(super) fn await_metric(
         &self,
         family: &str,
@@ -174,7 +170,7 @@ impl KubernetesFixture {
         })
     }
 
-    /// Waits until a command prints all these texts.
+    /// Waits until the output of a `portolan` subcommand contains all `texts`.
     pub(super) fn await_output(&self, command: &str, texts: &[&str]) -> anyhow::Result<()> {
         let line = format!("{command} --at 127.0.0.1:{}", self.site.ports.health);
         let mut output = String::new();
@@ -188,7 +184,7 @@ impl KubernetesFixture {
     }
 }
 
-/// A Corefile with these directives.
+/// Returns a Corefile with `directives`, the admin endpoints and the upstream.
 fn corefile(directives: &str, upstream: &ScriptedUpstream) -> String {
     let admin = "health 127.0.0.1:@health; ready 127.0.0.1:@ready; prometheus 127.0.0.1:@metrics";
     format!(

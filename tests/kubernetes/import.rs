@@ -1,4 +1,4 @@
-//! `portolan import external-dns`.
+//! Tests of `portolan import external-dns`.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -341,7 +341,8 @@ fn import(arguments: &str, input: &str) -> anyhow::Result<CommandOutput> {
     Ok(ended)
 }
 
-/// Fails unless `check` has no complaint but that it runs outside a cluster.
+/// Checks that `portolan check` accepts the imported Corefile, with no warning other than that it
+/// runs outside a cluster.
 fn check(imported: &CommandOutput) -> anyhow::Result<()> {
     let checked = with_variables("check -conf stdin", &imported.stdout)?;
     let is_expected = |line: &str| line.contains("not running in a Kubernetes cluster");

@@ -1,4 +1,4 @@
-//! Ingresses, and names that several objects have.
+//! Tests of Ingresses and of names that several objects provide.
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, ingress, service};

@@ -1,4 +1,4 @@
-//! The fake API server as the real kubectl sees it.
+//! Tests that the real kubectl works against the fake API server.
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{ingress, route, service};

@@ -1,4 +1,4 @@
-//! An API server that is away, and what takes minutes: `just soak-kubernetes`.
+//! Tests of API server outages. Those that take minutes run with `just soak-kubernetes`.
 
 use std::time::Duration;
 

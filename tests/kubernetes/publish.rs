@@ -1,4 +1,4 @@
-//! What publishers get, beside what is answered.
+//! Tests of which records are published, compared with those that are served.
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
@@ -154,7 +154,7 @@ fn gateway_target_affects_only_publishers() -> anyhow::Result<()> {
     let (_api, server) = both(&mock, "", &objects)?;
     server.ensure_answer("a", A1)?;
     await_published(&mock, "a", "CNAME ext.example.org")?;
-    // Without a verdict a route is answered, and not yet published.
+    // A route without an accepted status is served but not yet published.
     server.ensure_answer("new", A1)?;
     await_published(&mock, "new", "")
 }
@@ -178,7 +178,7 @@ fn private_address_is_replaced_by_the_wan_address() -> anyhow::Result<()> {
     let Some(mock) = MockProviders::start()? else {
         return Ok(());
     };
-    // With one body for all requests, the fake tells the public address.
+    // With a fixed response body, a second fake API server acts as the public-address service.
     let wan_service = api(&[])?;
     let api = api(&[
         gateway("g", "any", "10.0.0.1 2001:db8::1"),
@@ -349,10 +349,10 @@ fn containers_and_objects_share_a_publisher_and_names_all_adds_the_answers() -> 
     await_published(&mock, "web.prod", "A 192.0.2.2")
 }
 
-/// The account at the mock.
+/// The account on the mock provider.
 const ACCOUNT: &str = "cloudflare";
 
-/// An API server with these objects, and a server with both readings.
+/// Starts an API server with `objects`, and a server that both serves and publishes them.
 fn both(
     mock: &MockProviders,
     properties: &str,
@@ -366,7 +366,7 @@ fn both(
     Ok((api, server))
 }
 
-/// Waits until the provider has these types and values for a name.
+/// Waits until the provider has the types and values in `values` for a name.
 fn await_published(mock: &MockProviders, labels: &str, values: &str) -> anyhow::Result<()> {
     mock.await_values(ACCOUNT, labels, values)
 }

@@ -1,4 +1,4 @@
-//! A real kube-apiserver with etcd, on loopback: `just real-kubernetes`.
+//! Tests against a real kube-apiserver with etcd on loopback, run with `just real-kubernetes`.
 
 mod control_plane;
 
@@ -12,17 +12,14 @@ use serde_json::{Value, json};
 use self::control_plane::{ControlPlane, KEYS};
 use super::fixture::{A1, A2, ALL, BOTH, KubernetesFixture, directive, until};
 
-/// A rule of a ClusterRole.
+/// One RBAC rule of a ClusterRole.
 pub(super) struct RbacRule {
-    /// Its API groups.
     pub(super) groups: Vec<&'static str>,
-    /// Its resources.
     pub(super) resources: Vec<&'static str>,
-    /// What may be done with them.
     pub(super) verbs: Vec<&'static str>,
 }
 
-/// The rules of the ClusterRole that is shipped, which has each list in brackets.
+/// Parses the rules of the shipped ClusterRole, which writes each list in flow style.
 pub(super) fn rules() -> Vec<RbacRule> {
     include_str!("../../deploy/kubernetes/base/rbac.yaml")
         .split("\n  - ")
@@ -55,7 +52,7 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     plane.kubectl(
         "create clusterrolebinding portolan --clusterrole=portolan --serviceaccount=prod:portolan",
     )?;
-    // More than a page.
+    // Create more objects than fit in one page.
     plane.create(&Vec::from_iter(
         (0..510).map(|n| ingress(&format!("i{n}"), &format!("i{n}.example.org"), "")),
     ))?;
@@ -112,7 +109,7 @@ fn a_real_api_server_is_followed_through_new_kinds_and_a_restart() -> anyhow::Re
     Ok(())
 }
 
-/// A definition of the kind of an object, which takes any fields.
+/// Returns a schemaless CRD for the kind of `example`.
 fn definition(example: &Value) -> Value {
     let text = |field| example[field].as_str().unwrap_or_default();
     let (group, version) = text("apiVersion").split_once('/').unwrap_or_default();
@@ -133,7 +130,7 @@ fn definition(example: &Value) -> Value {
         )
 }
 
-/// The words of a rule between `opening` and the next closing bracket.
+/// Returns the list items in `rule` between `opening` and the next closing bracket.
 fn list(rule: &'static str, opening: &str) -> Vec<&'static str> {
     let (_, rest) = rule.split_once(opening).unwrap_or_default();
     let (words, _) = rest.split_once(']').unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Routes, listeners and Gateways.
+//! Tests of Gateway API routes, listeners and Gateways.
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::ApiFault;
@@ -260,7 +260,7 @@ fn gateway_wide_status_applies_to_the_listeners_that_admit_the_route() -> anyhow
     server.await_answer("a.pub", A1)?;
     server.ensure_answer("a.lan", "NXDOMAIN")?;
 
-    // A role from before Namespaces were read loses no name.
+    // No name is lost with a role that may not list Namespaces.
     let forbidding = api(&objects)?;
     forbidding.fail("Namespace", ApiFault::Status(403));
     let Some(mock) = MockProviders::start()? else {

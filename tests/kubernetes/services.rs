@@ -1,4 +1,4 @@
-//! Services, their pods, and Nodes.
+//! Tests of Services, their pods, and Nodes.
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;

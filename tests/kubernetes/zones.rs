@@ -1,4 +1,5 @@
-//! The zone around the names: its apex, other types, unknown names, other directives.
+//! Tests of the zone that `k8s_gateway` serves: its apex, other record types, unknown names and
+//! other directives.
 
 use anyhow::ensure;
 use hickory_proto::rr::RData;

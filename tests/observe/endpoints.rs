@@ -1,4 +1,4 @@
-//! `/health`, `/ready` and `/metrics`: which answer when.
+//! Tests of the `/health`, `/ready` and `/metrics` endpoints.
 
 mod routes;
 
@@ -22,7 +22,7 @@ use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run_to_completion;
 use crate::support::needs;
 
-/// A server with all endpoints.
+/// A Corefile with all endpoints.
 const ALL: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -43,7 +43,7 @@ fn each_endpoint_has_its_page_and_no_other() -> anyhow::Result<()> {
     ] {
         for (path, expected) in [
             (page, 200),
-            // The health address has the pages for people too, and answers as other programs do.
+            // The health address also serves the console, and the conventional `/healthz`.
             ("/", if page == "/health" { 200 } else { 404 }),
             ("/healthz", if page == "/health" { 200 } else { 404 }),
             ("/metrics/x", 404),
@@ -96,7 +96,7 @@ fn clients_that_misbehave_do_not_hinder_others() -> anyhow::Result<()> {
     let mut held = Vec::new();
     for _ in 0..200 {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, site.ports.health))?;
-        // Half a request, never finished.
+        // Send half a request and never finish it.
         drop(stream.write_all(b"GET /health HT"));
         held.push(stream);
     }
@@ -174,7 +174,7 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
     );
     ensure!(site.health()?.0 == 200, "{:?}", site.health());
     wait_for(|| (site.ready().ok()?.0 == 200).then_some(())).context("never ready")?;
-    // Whoever is told "ready" is answered.
+    // Once the server reports ready, the name must resolve.
     let address = site.ports.address("app.example")?;
     ensure!(address == Some([192, 0, 2, 5].into()), "{address:?}");
     Ok(())
@@ -244,7 +244,7 @@ fn metrics_are_compressed_on_request() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A server that follows a Docker Engine.
+/// Returns a Corefile that watches the Docker Engine at `socket`.
 fn with_docker(socket: &std::path::Path) -> String {
     let docker = format!(
         "docker-cluster {{\n docker_socket unix://{}\n host_ip 192.0.2.5\n fallthrough\n }}\n whoami",
@@ -253,7 +253,7 @@ fn with_docker(socket: &std::path::Path) -> String {
     ALL.replace("whoami", &docker)
 }
 
-/// Unpacks a body.
+/// Decompresses a gzip body.
 fn unpack(body: &[u8]) -> anyhow::Result<String> {
     let directory = tempfile::tempdir()?;
     let path = directory.path().join("body.gz");

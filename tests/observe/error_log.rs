@@ -1,4 +1,4 @@
-//! Lines of the `errors` directive.
+//! Tests of the lines that the `errors` directive logs.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use portolan_testkit::upstream::ReplyBuilder;
 use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::ensure_rcode;
 
-/// A server whose upstream fails.
+/// Returns a Corefile with the directive `errors` that gives up quickly on `upstream`.
 fn corefile(upstream: &str, errors: &str) -> String {
     format!(
         ".:@dns {{
@@ -50,7 +50,7 @@ async fn timeout_is_logged_in_the_format_of_coredns() -> anyhow::Result<()> {
 
 #[test]
 fn refused_connection_is_logged() -> anyhow::Result<()> {
-    // A port that nobody has, and nobody else gets meanwhile.
+    // Binding the port on another address keeps it closed on 127.0.0.1 and reserved.
     let holder = UdpSocket::bind("127.0.0.2:0")?;
     let closed = format!("127.0.0.1:{}", holder.local_addr()?.port());
     for (format, expected) in [

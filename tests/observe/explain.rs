@@ -1,4 +1,4 @@
-//! `/api/v1/explain`: the cause of an answer, in the words that people are told.
+//! Tests of the causes and texts that `/api/v1/explain` reports.
 
 use std::process::Command;
 
@@ -15,7 +15,7 @@ use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run_to_completion;
 use crate::dns::upstream::ScriptedUpstream;
 
-/// A server with names of a file and of its own, that knows nobody else.
+/// A Corefile with a hosts file, an inline entry and no upstream.
 const ALONE: &str = "example.org:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -26,7 +26,7 @@ const ALONE: &str = "example.org:@dns {
 }
 ";
 
-/// The lines of its file.
+/// The contents of `hosts.txt`.
 const HOSTS: &str = "# names
 192.0.2.1 first.example.org
 192.0.2.99 nas.example.org
@@ -34,7 +34,8 @@ const HOSTS: &str = "# names
 192.0.2.10 *.apps.example.org
 ";
 
-/// A cause and its sentences: title, text, and the remedy behind an arrow.
+/// Requests an explanation and returns its cause and its text: title, body and, after an arrow, the
+/// remedy.
 pub(crate) fn fetch_explanation(port: u16, query: &str) -> anyhow::Result<(String, String)> {
     let (status, body) = http::get(port, &format!("/api/v1/explain?{query}"))?;
     ensure!(status == 200, "{query}: {status} {body}");
@@ -48,7 +49,7 @@ pub(crate) fn fetch_explanation(port: u16, query: &str) -> anyhow::Result<(Strin
     Ok((text("cause"), format!("{}{remedy}", sentences.trim_end())))
 }
 
-/// Checks what is told of a name.
+/// Checks the cause and text of an explanation in the API, on the page and in the command's output.
 pub(crate) fn check(port: u16, query: &str, cause: &str, expected: &str) -> anyhow::Result<()> {
     let found = fetch_explanation(port, query)?;
     let expected = (cause.to_owned(), expected.to_owned());
@@ -59,7 +60,8 @@ pub(crate) fn check(port: u16, query: &str, cause: &str, expected: &str) -> anyh
     check_shown(port, query, &expected.1)
 }
 
-/// Waits until this is told of a name. `# s` stands for any number of seconds.
+/// Waits until the explanation has `cause` and the text `expected`, in which `# s` matches any
+/// number of seconds.
 pub(crate) fn await_explanation(
     port: u16,
     query: &str,
@@ -75,14 +77,14 @@ pub(crate) fn await_explanation(
     check_shown(port, query, expected)
 }
 
-/// Checks that the page and the command both have these sentences.
+/// Checks that both the console page and `portolan explain` contain `sentences`.
 pub(crate) fn check_shown(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
-    // On a busy machine an engine or a file may miss the second that it has to answer.
+    // On a busy machine an engine or file source may miss its one-second deadline.
     let look = || check_page_and_command(port, query, sentences);
     wait_for(|| look().ok()).map_or_else(look, Ok)
 }
 
-/// Looks for sentences on the page and in the output of the command, once.
+/// Checks once that the console page and the command's output contain `sentences`.
 fn check_page_and_command(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
     let expected = mask_seconds(&sentences.replace(" -> ", " What to do: "));
     let (_, page) = http::get(port, &format!("/explain?{query}"))?;
@@ -111,7 +113,7 @@ fn check_page_and_command(port: u16, query: &str, sentences: &str) -> anyhow::Re
     Ok(())
 }
 
-/// A text in one line, with `#` for each number of seconds.
+/// Collapses whitespace and replaces each number of seconds with `#`.
 fn mask_seconds(text: &str) -> String {
     let mut words: Vec<&str> = text.split_whitespace().collect();
     for at in 1..words.len() {
@@ -346,7 +348,7 @@ fn failing_upstreams_are_explained_by_their_failure() -> anyhow::Result<()> {
         is_it.then_some(())
     });
     found.with_context(|| format!("{last:?}"))?;
-    // Their order may change between two looks.
+    // The order may change between two requests.
     for part in [
         &format!("{gone} refuses"),
         &format!("{frozen} times out"),
@@ -359,7 +361,7 @@ fn failing_upstreams_are_explained_by_their_failure() -> anyhow::Result<()> {
 
 #[test]
 fn special_names_are_not_for_public_upstreams() -> anyhow::Result<()> {
-    // Nothing is sent there, for nobody asks.
+    // No query is made, so nothing is sent to this address.
     let site = start(
         ".:@dns {
     bind 127.0.0.1

@@ -1,4 +1,4 @@
-//! The text format of Prometheus, read strictly.
+//! A strict parser for the Prometheus text format.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -7,41 +7,37 @@ use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
 
-/// All families of a scrape, by name.
+/// The metric families of one scrape, by name.
 #[derive(Debug, Default)]
 pub(super) struct Exposition {
-    /// The families.
     pub(super) families: BTreeMap<String, MetricFamily>,
 }
 
-/// A family of series.
+/// A metric family with its samples.
 #[derive(Debug, Default)]
 pub(super) struct MetricFamily {
-    /// Its type.
+    /// The metric type, such as `counter`.
     pub(super) kind: String,
-    /// Its series.
     pub(super) samples: Vec<MetricSample>,
 }
 
-/// One line of a scrape.
+/// One sample line of a scrape.
 #[derive(Debug)]
 pub(super) struct MetricSample {
-    /// Its name, which for histograms has a suffix.
+    /// The series name, including the suffix for histograms.
     pub(super) name: String,
-    /// Its labels, in the order of the text.
+    /// The labels, in the order in which they are written.
     pub(super) labels: Vec<(String, String)>,
-    /// Its value.
     pub(super) value: f64,
 }
 
-// === impl Exposition ===
-
 impl Exposition {
-    /// Reads a scrape.
+    /// Parses a scrape.
     ///
     /// # Errors
     ///
-    /// Whatever a strict reader would refuse.
+    /// Fails on anything that a strict parser would reject, such as duplicate series or missing
+    /// `HELP` or `TYPE_PLACEHOLDER` lines.
     pub(super) fn read(text: &str) -> anyhow::Result<Self> {
         ensure!(text.ends_with('\n'), "the last line does not end");
         let mut exposition = Self::default();
@@ -85,14 +81,14 @@ impl Exposition {
         Ok(exposition)
     }
 
-    /// The sum of the series of a name that have all of these labels.
+    /// Returns the sum of the series of `name` that have all of `labels`.
     pub(super) fn sum(&self, name: &str, labels: &[(&str, &str)]) -> f64 {
         let samples = self.families.values().flat_map(|family| &family.samples);
         let wanted = samples.filter(|sample| sample.name == name && sample.has(labels));
         wanted.map(|sample| sample.value).sum()
     }
 
-    /// The names of labels that the series of a family have.
+    /// Returns the label names of a family, without `le`.
     pub(super) fn labels_of(&self, family: &str) -> anyhow::Result<Vec<&str>> {
         let family = self
             .families
@@ -103,7 +99,7 @@ impl Exposition {
         Ok(names.filter(|name| *name != "le").collect())
     }
 
-    /// The upper bounds of the first histogram of a family.
+    /// Returns the bucket bounds of a family's first histogram.
     pub(super) fn bounds_of(&self, family: &str) -> anyhow::Result<Vec<String>> {
         let family = self
             .families
@@ -119,10 +115,10 @@ impl Exposition {
         Ok(bounds)
     }
 
-    /// Fails unless names and values are as promlint and plain sense want.
+    /// Checks names and values against promlint's conventions and basic consistency rules.
     pub(super) fn ensure_sane(&self) -> anyhow::Result<()> {
         for (name, family) in &self.families {
-            // Joyride's name for a gauge, which its dashboards have.
+            // This gauge keeps Joyride's name because dashboards use it.
             let is_joyrides = name == "coredns_traefik_externals_records_total";
             let is_total = name.ends_with("_total") && !is_joyrides;
             match family.kind.as_str() {
@@ -147,7 +143,7 @@ impl Exposition {
                     family.kind != "counter" || sample.value >= 0.0,
                     "{sample:?}"
                 );
-                // The bound of a bucket comes last, as in Go.
+                // `le` comes last, as in the Go client.
                 let others: Vec<_> = sample
                     .labels
                     .iter()
@@ -160,10 +156,8 @@ impl Exposition {
     }
 }
 
-// === impl Family ===
-
 impl MetricFamily {
-    /// Fails unless the buckets of each histogram add up.
+    /// Checks that the buckets of each histogram are cumulative and match its count.
     fn ensure_cumulative(&self, name: &str) -> anyhow::Result<()> {
         let mut below = 0.0;
         let mut last = String::new();
@@ -192,10 +186,7 @@ impl MetricFamily {
     }
 }
 
-// === impl Sample ===
-
 impl MetricSample {
-    /// Reads a line.
     fn read(line: &str) -> anyhow::Result<Self> {
         let (series, value) = line.rsplit_once(' ').with_context(|| line.to_owned())?;
         let value = value.parse().with_context(|| line.to_owned())?;
@@ -219,20 +210,19 @@ impl MetricSample {
         })
     }
 
-    /// The value of a label.
     pub(super) fn label(&self, name: &str) -> Option<&str> {
         let found = self.labels.iter().find(|(label, _)| label == name);
         found.map(|(_, value)| value.as_str())
     }
 
-    /// Whether it has all of these labels.
+    /// Returns whether the sample has all of `labels`.
     fn has(&self, labels: &[(&str, &str)]) -> bool {
         labels
             .iter()
             .all(|(name, value)| self.label(name) == Some(value))
     }
 
-    /// Whether a line with this name may stand in a family.
+    /// Returns whether the sample's name is valid in `family` of type `kind`.
     fn belongs_to(&self, family: &str, kind: &str) -> bool {
         let suffix = self.name.strip_prefix(family);
         match kind {

@@ -1,4 +1,4 @@
-//! Which families of metrics there are, with which labels and buckets.
+//! Tests of the exported metric families, their labels and their buckets.
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
@@ -7,8 +7,7 @@ use portolan_testkit::upstream::FakeUpstream;
 use super::exposition::Exposition;
 use crate::cli::fixture::ServerFixture;
 
-/// CoreDNS's families that a Corefile like Joyride's shows, with their types
-/// and labels.
+/// The families that a Corefile like Joyride's exports, with their types and labels.
 const FAMILIES: &[(&str, &str, &[&str])] = &[
     (
         "coredns_build_info",
@@ -98,7 +97,7 @@ const FAMILIES: &[(&str, &str, &[&str])] = &[
     ),
     ("coredns_reload_failed_total", "counter", &[]),
     ("coredns_reload_version_info", "gauge", &["hash", "value"]),
-    // As CoreDNS had them before 1.11, for dashboards that still look there.
+    // The names from before CoreDNS 1.11, for dashboards that still use them.
     ("coredns_forward_requests_total", "counter", &["to"]),
     (
         "coredns_forward_responses_total",
@@ -126,8 +125,7 @@ const FAMILIES: &[(&str, &str, &[&str])] = &[
     ("portolan_table_names", "gauge", &[]),
 ];
 
-/// Series of these appear when they first count something that this test
-/// does not cause.
+/// Families whose series appear only after events that this test does not cause.
 const LATER: &[&str] = &[
     "coredns_cache_evictions_total",
     "coredns_cache_prefetch_total",
@@ -136,19 +134,19 @@ const LATER: &[&str] = &[
     "coredns_proxy_healthcheck_failures_total",
 ];
 
-/// Buckets of times: a quarter of a millisecond, doubled fifteen times.
+/// The duration buckets: 0.25 ms, doubled fifteen times.
 const TIMES: &[&str] = &[
     "0.00025", "0.0005", "0.001", "0.002", "0.004", "0.008", "0.016", "0.032", "0.064", "0.128",
     "0.256", "0.512", "1.024", "2.048", "4.096", "8.192", "+Inf",
 ];
 
-/// Buckets of sizes.
+/// The size buckets, in bytes.
 const SIZES: &[&str] = &[
     "0", "100", "200", "300", "400", "511", "1023", "2047", "4095", "8291", "16000", "32000",
     "48000", "64000", "+Inf",
 ];
 
-/// Joyride's Corefile with what the brief adds to it.
+/// Returns Joyride's Corefile with forwarding, caching and all endpoints added.
 fn corefile(upstream: &str) -> String {
     format!(
         ".:@dns {{
@@ -276,7 +274,7 @@ fn series_exist_before_the_first_query() -> anyhow::Result<()> {
     let version = version
         .and_then(|sample| sample.label("version"))
         .unwrap_or_default();
-    // Dashboards choose the names of metrics by it.
+    // Dashboards select metric names by this version.
     let parts: Vec<u32> = version
         .split('.')
         .filter_map(|part| part.parse().ok())

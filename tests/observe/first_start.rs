@@ -1,4 +1,4 @@
-//! The log of a first start: it says where DNS and the console are listening, and
+//! Tests that the startup log shows where DNS and the console are listening, and that
 //! `scripts/serve` writes it as text.
 
 use std::fs::{self, Permissions};

@@ -1,4 +1,4 @@
-//! A client of the admin endpoints.
+//! A minimal HTTP client for the admin endpoints.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -9,34 +9,30 @@ use std::net::TcpStream;
 use anyhow::Context as _;
 use portolan_testkit::process::TEST_TIMEOUT;
 
-/// An answer.
+/// A parsed HTTP response.
 #[derive(Clone, Debug)]
 pub(crate) struct HttpResponse {
-    /// Its status.
     pub(crate) status: u16,
-    /// The fields of its head, names in lower case.
+    /// The header fields, with lowercase names.
     pub(crate) fields: Vec<(String, String)>,
-    /// Its body.
     pub(crate) body: Vec<u8>,
 }
 
-// === impl Answer ===
-
 impl HttpResponse {
-    /// The value of a field of the head.
+    /// Returns the value of a header field. `name` must be lowercase.
     pub(crate) fn field(&self, name: &str) -> Option<&str> {
         let found = self.fields.iter().find(|(field, _)| field == name);
         found.map(|(_, value)| value.as_str())
     }
 }
 
-/// Fetches a page from a port of this machine: status and body.
+/// Sends a GET request to a loopback port and returns the status and body.
 pub(crate) fn get(port: u16, path: &str) -> anyhow::Result<(u16, String)> {
     let answer = request(port, "GET", path, &[])?;
     Ok((answer.status, String::from_utf8(answer.body)?))
 }
 
-/// Makes a request with further fields.
+/// Sends a request with additional header `fields`.
 pub(crate) fn request(
     port: u16,
     method: &str,
@@ -46,8 +42,8 @@ pub(crate) fn request(
     request_with_host(port, "localhost", method, path, fields)
 }
 
-/// The same of a server that is called `host`. In HTTP/1.0 the body ends with the
-/// connection.
+/// Sends a request with `host` as the `HostShell` header. It uses HTTP/1.0, so the body ends when
+/// the connection closes.
 pub(crate) fn request_with_host(
     port: u16,
     host: &str,

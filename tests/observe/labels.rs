@@ -1,4 +1,4 @@
-//! What queries are counted as.
+//! Tests of the labels on query metrics.
 
 use anyhow::ensure;
 use hickory_proto::rr::DNSClass;
@@ -14,7 +14,7 @@ use portolan_testkit::upstream::ReplyBuilder;
 use super::exposition::Exposition;
 use crate::cli::fixture::ServerFixture;
 
-/// The family that tells who answered, and how.
+/// The family that counts responses by directive and rcode.
 const RESPONSES: &str = "coredns_dns_responses_total";
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
-//! Messages that no client sends on purpose.
+//! Tests with randomly corrupted DNS messages.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -15,35 +15,31 @@ use portolan_testkit::upstream::FakeUpstream;
 
 use crate::cli::fixture::ServerFixture;
 
-/// Messages over each transport.
+/// The number of messages per transport.
 const COUNT: usize = 20_000;
 
-/// A generator of numbers that look random and are the same every time.
+/// A deterministic xorshift generator of corrupted DNS messages.
 struct MessageFuzzer(u64);
 
-// === impl Numbers ===
-
 impl MessageFuzzer {
-    /// The next number.
     fn next(&mut self) -> u64 {
-        // Xorshift: any bits but none will do.
+        // Xorshift works with any nonzero seed.
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
         self.0
     }
 
-    /// A number below `end`.
+    /// Returns a random number below `end`.
     fn below(&mut self, end: usize) -> usize {
         usize::try_from(self.next() % u64::try_from(end.max(1)).unwrap_or(1)).unwrap_or_default()
     }
 
-    /// An octet.
     fn octet(&mut self) -> u8 {
         self.next().to_le_bytes()[3]
     }
 
-    /// A message: noise, or one of `seeds` with faults in it.
+    /// Returns random bytes, or one of `seeds` with random corruptions.
     fn message(&mut self, seeds: &[Vec<u8>]) -> Vec<u8> {
         if self.below(5) == 0 {
             let length = self.below(80);
@@ -68,7 +64,7 @@ impl MessageFuzzer {
     }
 }
 
-/// Messages to start from.
+/// Returns the messages to corrupt.
 fn seeds() -> anyhow::Result<Vec<Vec<u8>>> {
     let queries = [
         Query::new("a.example", RecordType::A),
@@ -88,7 +84,7 @@ fn seeds() -> anyhow::Result<Vec<Vec<u8>>> {
         .iter()
         .map(Query::encode)
         .collect::<anyhow::Result<Vec<_>>>()?;
-    // Compression pointers: to itself, forward, in a circle.
+    // Invalid compression pointers: to itself, forward and out of range.
     for pointer in [[0xc0, 12], [0xc0, 14], [0xff, 0xff]] {
         let mut message = seeds[0].clone();
         message.splice(12..23, pointer);
@@ -97,7 +93,7 @@ fn seeds() -> anyhow::Result<Vec<Vec<u8>>> {
     Ok(seeds)
 }
 
-/// The server: every stage there is, so that messages reach far.
+/// Starts a server with many stages, so that messages reach as much code as possible.
 async fn site() -> anyhow::Result<(ServerFixture, FakeUpstream)> {
     let upstream = FakeUpstream::answering().await?;
     let site = ServerFixture::start(&format!(
@@ -129,7 +125,7 @@ async fn site() -> anyhow::Result<(ServerFixture, FakeUpstream)> {
     Ok((site, upstream))
 }
 
-/// Fails unless the server is as well as it was.
+/// Checks that the server still answers and has not panicked.
 fn ensure_well(site: &ServerFixture) -> anyhow::Result<()> {
     for client in [site.ports.client(), DnsClient::tcp(site.ports.server())] {
         let response = client.query("a.example", RecordType::A)?;
@@ -161,20 +157,20 @@ async fn twenty_thousand_odd_datagrams_do_no_harm() -> anyhow::Result<()> {
         drop(socket.send(&message));
         while let Ok(length) = socket.recv(&mut buffer) {
             answered += 1;
-            // RFC 1035 §4.1.1: a response says that it is one.
+            // RFC 1035 §4.1.1: a response has the QR bit set.
             ensure!(
                 length >= 12 && buffer[2] & 0x80 != 0,
                 "{:?}",
                 &buffer[..length]
             );
         }
-        // At a pace that a debug build keeps up with.
+        // Send slowly enough for a debug build.
         if number % 50 == 0 {
             pause(Duration::from_millis(4));
         }
     }
-    // What overflows the socket's buffer is lost, as on any server; from here on
-    // nothing may be.
+    // Datagrams that overflow the socket buffer are lost, as on any server. From here on none may
+    // be.
     wait_for(|| site.ports.try_query("a.example")).context("no answer any more")?;
     pause(Duration::from_millis(300));
     ensure!(answered > COUNT / 20, "{answered} were answered");
@@ -196,7 +192,7 @@ async fn twenty_thousand_odd_messages_over_tcp_do_no_harm() -> anyhow::Result<()
         let message = fuzzer.message(&seeds);
         let mut octets = u16::try_from(message.len())?.to_be_bytes().to_vec();
         octets.extend_from_slice(&message);
-        // Now and then the length lies, or the rest never comes.
+        // Occasionally cut a message short of its length prefix.
         let breaks_off = number % 97 == 0;
         if breaks_off {
             octets.truncate(fuzzer.below(octets.len()));
@@ -204,7 +200,7 @@ async fn twenty_thousand_odd_messages_over_tcp_do_no_harm() -> anyhow::Result<()
         let sent = connection.send_octets(&octets).is_ok();
         let goes_on = !breaks_off && number % 16 != 15;
         if !sent || !goes_on {
-            // What was answered is in the connection that ends here.
+            // Occasionally read a response before dropping the connection.
             if number % 160 == 15 {
                 drop(connection.receive());
             }

@@ -1,4 +1,4 @@
-//! The pages at the `health` address, as a browser without scripts has them.
+//! Tests of the console pages at the `health` address, as a browser without JavaScript sees them.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use portolan_testkit::process::wait_for;
 use super::http;
 use crate::cli::fixture::ServerFixture;
 
-/// A server with names of a file.
+/// A Corefile with one hosts file.
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -18,20 +18,18 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// Its file.
 const HOSTS: &str = "192.0.2.1 first.example.org
 192.0.2.2 second.example.org
 ";
 
-/// Most pages that are followed: those of two names with all links take fewer.
+/// The maximum number of pages to crawl. With two names there are fewer.
 const MAX_PAGES: usize = 60;
 
-/// Starts it.
 fn start() -> anyhow::Result<ServerFixture> {
     ServerFixture::start_with(COREFILE, |launch, _| launch.file("hosts.txt", HOSTS))
 }
 
-/// Where a page leads, as it is written there.
+/// Returns the `href` and `src` values of a page, except for fragment links.
 fn links(page: &str) -> impl Iterator<Item = String> {
     let parts = page.split([' ', '>']);
     let links = parts.filter_map(|part| {
@@ -53,7 +51,7 @@ fn every_link_of_every_page_leads_somewhere() -> anyhow::Result<()> {
             continue;
         }
         ensure!(seen.len() < MAX_PAGES, "too many pages: {seen:?}");
-        // All pages are in one folder, wherever a proxy has it.
+        // Links must be relative, so that they work under any proxy path prefix.
         ensure!(!link.starts_with('/') && !link.contains(':'), "{link}");
         let path = format!("/{}", link.trim_start_matches('.'));
         let answer = http::request(port, "GET", &path, &[])?;
@@ -86,7 +84,7 @@ fn pages_show_status_records_and_explanations() -> anyhow::Result<()> {
     let page = |path: &str| {
         let (status, page) = http::get(port, path)?;
         ensure!(status == 200, "{path}: {status} {page}");
-        // Names may be broken behind each dot.
+        // Remove the line-break hints after the dots in names.
         Ok(page.replace("<wbr></span>", "").replace("<wbr>", ""))
     };
     let home = page("/")?;

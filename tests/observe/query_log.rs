@@ -1,4 +1,4 @@
-//! Lines of the query log, as text and as JSON.
+//! Tests of the query log's text and JSON formats.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::cli::fixture::ServerFixture;
 
-/// A server that logs every query.
+/// A Corefile that logs every query.
 const LOGGING: &str = ".:@dns {
     bind 127.0.0.1 ::1
     log
@@ -33,19 +33,19 @@ const LOGGING: &str = ".:@dns {
 }
 ";
 
-/// The Corefile, with an upstream.
+/// Returns `LOGGING` with `upstream` filled in.
 fn corefile(upstream: SocketAddr) -> String {
     LOGGING
         .replace("UPSTREAM", &upstream.to_string())
         .replace(" ELSEWHERE", "")
 }
 
-/// An upstream that is never asked.
+/// Returns an upstream address for tests that never forward.
 fn unused_upstream() -> SocketAddr {
     (Ipv4Addr::LOCALHOST, 1).into()
 }
 
-/// Sends a message from a port of its own: that port, and the response.
+/// Sends a message from a new socket. Returns the socket's port and the response, if one arrives.
 fn send(server: SocketAddr, message: &[u8]) -> anyhow::Result<(u16, Option<Vec<u8>>)> {
     let socket = UdpSocket::bind((server.ip(), 0))?;
     socket.connect(server)?;
@@ -59,7 +59,8 @@ fn send(server: SocketAddr, message: &[u8]) -> anyhow::Result<(u16, Option<Vec<u
     ))
 }
 
-/// Waits for the line of a client's port and takes its duration off.
+/// Waits for the log line with the client port `port`, checks its duration, and returns the line
+/// without it.
 fn line_of(site: &ServerFixture, port: u16) -> anyhow::Result<String> {
     let line = site.process.wait_for_line(&format!(":{port} - "))?;
     let (line, duration) = line.rsplit_once(' ').context("no duration")?;
@@ -106,7 +107,7 @@ fn the_text_of_a_line_is_that_of_coredns() -> anyhow::Result<()> {
             query.message_id()
         );
         let line = line_of(&site, port)?;
-        // RA is there or not; it is not what this test is about.
+        // The RA flag is irrelevant here.
         ensure!(line.replace(",ra", "") == expected, "{line}\n{expected}");
     }
     Ok(())
@@ -151,8 +152,8 @@ fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
             launch.args(["-log-format", format])
         })?;
         let mut message = Query::new("x.example", RecordType::A).encode()?;
-        // Another first label: a line end, a terminal escape, a quote, a
-        // backslash, a dot, octets that are no UTF-8.
+        // Replace the first label with one that contains a newline, a terminal escape, a quote, a
+        // backslash, a dot and invalid UTF-8.
         let label = b"\n[ERROR] forged\x1b[31m\"\\.\xff\xfe";
         let length = u8::try_from(label.len())?;
         message.splice(12..14, [&[length], &label[..]].concat());
@@ -251,7 +252,7 @@ async fn json_has_typed_fields() -> anyhow::Result<()> {
         "{line}"
     );
     ensure!(value.get("upstream").is_none(), "{line}");
-    // All other lines are objects with the same frame.
+    // Every other line is also a JSON object with the common fields.
     for line in site.process.lines() {
         let value: Value = serde_json::from_str(&line).with_context(|| line.clone())?;
         for field in ["time", "level", "msg"] {

@@ -1,4 +1,4 @@
-//! Which queries are logged, and in which format.
+//! Tests of the `log` rules that select queries and formats.
 
 use std::time::Duration;
 
@@ -11,8 +11,7 @@ use portolan_testkit::upstream::ReplyBuilder;
 
 use crate::cli::fixture::ServerFixture;
 
-/// Asks one query of each class, then waits until the last line would be
-/// there: the names that were logged.
+/// Sends one query of each response class, waits briefly, and returns the names that were logged.
 fn logged(site: &ServerFixture) -> anyhow::Result<Vec<&'static str>> {
     let names = [
         "ok.example",
@@ -32,7 +31,7 @@ fn logged(site: &ServerFixture) -> anyhow::Result<Vec<&'static str>> {
         .collect())
 }
 
-/// An upstream with a name of each class.
+/// Starts an upstream with one name for each response class.
 async fn upstream() -> anyhow::Result<FakeUpstream> {
     FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query);
@@ -142,8 +141,8 @@ async fn the_first_rule_with_the_name_decides() -> anyhow::Result<()> {
         "{expected}\n{}",
         site.output()
     );
-    // A rule is for all names below its own; its classes do not make the
-    // next rule be tried.
+    // A rule applies to all names below its own. If its class does not match, later rules are not
+    // tried.
     ensure!(site.count("first ") == 1, "{}", site.output());
     let combined = site.line(" nx.example. ").unwrap_or_default();
     ensure!(

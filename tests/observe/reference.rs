@@ -1,4 +1,4 @@
-//! docs/reference/metrics.md beside the exposition of a server that has everything.
+//! Compares `docs/reference/metrics.md` with the metrics of a server that uses every feature.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -22,11 +22,11 @@ use crate::cli::fixture::ServerFixture;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::support::needs;
 
-/// Families, with their types and the names of their labels.
+/// The type and label names of each metric family, by family name.
 pub(crate) type MetricCatalog = BTreeMap<String, (String, Vec<String>)>;
 
-/// A Corefile with everything that has metrics: blocks that drop and refuse, a cluster
-/// of one, upstreams in the clear and over TLS.
+/// Returns a Corefile that uses every feature with metrics: blocks that drop and refuse, a
+/// single-member cluster, and plain and TLS upstreams.
 fn corefile(engine: &str, upstream: &str) -> String {
     let cluster_port = free_port();
     let discovery_port = free_port();
@@ -130,7 +130,7 @@ published.example:@dns {{
     )
 }
 
-/// A block that signs.
+/// A server block with DNSSEC signing.
 const SIGNED: &str = "
 signed.example:@dns {
     bind 127.0.0.1
@@ -144,7 +144,7 @@ signed.example:@dns {
 }
 ";
 
-/// A block with a pool of the public address.
+/// A server block with a pool that targets the public address.
 const POOL: &str = "pool.example:@dns {
     bind 127.0.0.1
     pool pool.example {
@@ -158,7 +158,7 @@ const POOL: &str = "pool.example:@dns {
 }
 ";
 
-/// A block with names from Kubernetes.
+/// A server block with a Kubernetes source.
 const KUBERNETES: &str = "k8s.example:@dns {
     bind 127.0.0.1
     k8s_gateway {
@@ -167,10 +167,9 @@ const KUBERNETES: &str = "k8s.example:@dns {
 }
 ";
 
-/// A zone file.
 const ZONE: &str = "@ 60 SOA ns admin 1 60 60 60 60\n@ NS ns\nns A 192.0.2.1\n";
 
-/// What docs/reference/metrics.md says.
+/// Parses the metric tables of `docs/reference/metrics.md`.
 pub(crate) fn documented() -> anyhow::Result<MetricCatalog> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/metrics.md");
     let text = fs::read_to_string(path)?;
@@ -190,7 +189,7 @@ pub(crate) fn documented() -> anyhow::Result<MetricCatalog> {
     Ok(reference)
 }
 
-/// What a scrape has. Families without a series are not in it.
+/// Returns the families in a scrape. Families without series do not appear in it.
 fn exposed(text: &str) -> anyhow::Result<MetricCatalog> {
     let found = Exposition::read(text)?;
     let mut reference = MetricCatalog::new();
@@ -228,13 +227,13 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
             .file("zone.db", ZONE)
             .file("kubeconfig", &api.kubeconfig())
     })?;
-    // What has to happen once for its series to be there.
+    // Trigger the events whose series appear only on first use.
     engine
         .control()
         .run(FakeContainer::new("c1", "joyride.host.name", "c.example"));
     wait_for(|| api.requests("services?watch").pop()).context("no watch")?;
     api.put(&service("web", "192.0.2.1"));
-    // This server takes no updates, which is counted as well.
+    // The server refuses the update, which is also counted.
     let published = FakeContainer::new("c2", "external-dns.io/hostname", "published.zone.example");
     engine.control().run(published);
     site.ports.await_address("c.example", [192, 0, 2, 5])?;

@@ -1,4 +1,4 @@
-//! How soon the first answer comes.
+//! Tests of the time from startup to the first answer.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use portolan_testkit::process::pause;
 use crate::cli::fixture::ServerPorts;
 use crate::support::portolan;
 
-/// Starts a server; the time from there to the first answer.
+/// Starts a server and returns the time until it first answers `name`.
 fn time_to_answer(corefile: &str, name: &str) -> anyhow::Result<Duration> {
     let ports = ServerPorts::choose();
     let launch = portolan().corefile(&ports.fill(corefile));

@@ -1,4 +1,4 @@
-//! Standard output that stalls, fails or is gone. Queries never wait for it.
+//! Tests that queries never wait for a stalled, failing or closed standard output.
 
 use std::process::Child;
 use std::process::Command;
@@ -18,17 +18,12 @@ use super::http;
 use crate::cli::fixture::BINARY;
 use crate::cli::fixture::ServerPorts;
 
-/// A server whose output is not read by this test's library.
+/// A server whose standard output is controlled by the test instead of being captured.
 struct UncapturedServer {
-    /// The process.
     child: Child,
-    /// Its ports.
     ports: ServerPorts,
-    /// Its directory.
     _directory: TempDir,
 }
-
-// === impl Unread ===
 
 impl UncapturedServer {
     /// Starts a server that logs every query to `stdout`.
@@ -65,7 +60,7 @@ impl UncapturedServer {
         Ok(server)
     }
 
-    /// Asks so many queries a second for so long; all have to be answered.
+    /// Sends `rate` queries per second for `seconds`, and checks that none is lost.
     fn run_load(&self, rate: u32, seconds: u64) -> anyhow::Result<()> {
         let plan = LoadPlan {
             names: vec![long_name()],
@@ -79,7 +74,7 @@ impl UncapturedServer {
         Ok(())
     }
 
-    /// How many lines were dropped.
+    /// Returns the number of dropped log lines.
     fn dropped(&self) -> anyhow::Result<u64> {
         let (_, metrics) = http::get(self.ports.metrics, "/metrics")?;
         let prefix = "portolan_log_lines_dropped_total ";
@@ -87,7 +82,7 @@ impl UncapturedServer {
         Ok(line.context("no figure")?.parse()?)
     }
 
-    /// Ends it by SIGTERM, which has to work all the same.
+    /// Sends SIGTERM and checks that the server still exits cleanly.
     fn end(&mut self) -> anyhow::Result<()> {
         let pid = self.child.id().to_string();
         ensure!(
@@ -110,7 +105,7 @@ impl Drop for UncapturedServer {
     }
 }
 
-/// A name that makes long lines.
+/// Returns a name that produces long log lines.
 fn long_name() -> String {
     let label = "a".repeat(60);
     format!("{label}.{label}.{label}.{label}.example")

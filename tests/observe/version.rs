@@ -1,4 +1,4 @@
-//! `/version`: what the process is, as Joyride says it.
+//! Tests of the Joyride-compatible `/version` endpoint.
 
 use std::net::Ipv4Addr;
 use std::net::TcpListener;
@@ -11,7 +11,7 @@ use portolan_testkit::process::free_port;
 use super::http;
 use crate::support::portolan;
 
-/// Two server blocks with names of containers, and one endpoint of health.
+/// A Corefile with two `docker-cluster` blocks and one health endpoint.
 const COREFILE: &str = ".:DNS {
     bind 127.0.0.1
     docker-cluster
@@ -72,7 +72,7 @@ fn port_in_use_is_logged_but_not_fatal() -> anyhow::Result<()> {
         "{errors:?}"
     );
 
-    // A reload finds it free.
+    // A reload binds the port once it is free.
     drop(taken);
     process.signal(Signal::SIGUSR1)?;
     process.wait_for_line("Reloading complete")?;
@@ -95,7 +95,7 @@ fn without_names_of_containers_there_is_no_such_endpoint() -> anyhow::Result<()>
     Ok(())
 }
 
-/// Starts a server whose version endpoint is to be at `address`.
+/// Starts a server with its version endpoint at `address`.
 fn start(corefile: &str, address: &str) -> anyhow::Result<TestProcess> {
     let corefile = corefile
         .replace("DNS", &free_port().to_string())
@@ -109,7 +109,7 @@ fn start(corefile: &str, address: &str) -> anyhow::Result<TestProcess> {
         .start()
 }
 
-/// The errors of its log.
+/// Returns the ERROR lines of the server's log.
 fn errors(process: &TestProcess) -> Vec<String> {
     let mut lines = process.lines();
     lines.retain(|line| line.contains("\"level\":\"ERROR\""));

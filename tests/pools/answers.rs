@@ -1,4 +1,4 @@
-//! What pools answer, outside of zones and within them.
+//! Tests of pool answers, with and without a zone.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::fixture::{QUICK, addresses, await_addresses, await_output, corefile, 
 use super::service::FakeHttpService;
 use crate::cli::fixture::{ServerFixture, ensure_rcode};
 
-/// A zone that has the name of a pool itself, and an alias of it.
+/// A zone that contains a pool's name and an alias of it.
 const ZONE: &str = "@ 300 SOA ns admin 1 60 60 600 300\n@ NS ns\nns A 192.0.2.53\nwww A 192.0.2.99\nwww TXT kept\nalias CNAME www\n";
 
 /// Starts a server without the zone, and one with it.

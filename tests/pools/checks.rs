@@ -1,4 +1,4 @@
-//! What passes a check, at nginx and Knot DNS.
+//! Tests of the pass criteria of health checks, against nginx and Knot DNS.
 
 use anyhow::ensure;
 use portolan_testkit::process::{ProcessBuilder, free_port};
@@ -112,7 +112,8 @@ fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
     )
 }
 
-/// Waits until each check of 127.0.0.1 fails for its cause, or passes if that is empty.
+/// Runs each check against 127.0.0.1 and waits until it fails with the given cause, or passes if
+/// the cause is empty.
 fn await_check_results(authority: &str, checks: &[(String, &str)]) -> anyhow::Result<()> {
     let pools = checks.iter().enumerate().map(|(number, (check, _))| format!("pool p{number}.example.org {{; target 127.0.0.1; check {check}; interval 1s; timeout 950ms; rise 1; fall 1; }};"));
     let site = ServerFixture::start_with(&corefile(&pools.collect::<String>()), |launch, _| {

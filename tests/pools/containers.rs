@@ -1,4 +1,4 @@
-//! The label `portolan.check`.
+//! Tests of the `portolan.check` label.
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
@@ -60,7 +60,7 @@ fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> a
     let port = free_port();
     let label = format!("portolan.test.{port}.checked");
     let check = format!("--label=portolan.check=tcp:{port} interval=1s fall=1");
-    // Docker's proxy accepts at both addresses.
+    // Docker's userland proxy accepts connections at both addresses.
     let rest = format!(
         "-d --rm -l {label}=app.example.org -p 127.0.0.2:{port}:80 -p 127.0.0.3:{port}:81 \
          {IMAGE} /bin/busybox httpd -f"
@@ -87,7 +87,7 @@ fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Resul
     if !needs(&["ip"]) || !needs_root() {
         return Ok(());
     }
-    // An address of no interface, which leads to this namespace all the same.
+    // The address belongs to no interface, but a local route keeps it in this namespace.
     let namespace = NetworkNamespace::new()?;
     namespace.run(
         &["ip", "-batch", "-"],
@@ -106,7 +106,7 @@ fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Resul
     })
 }
 
-/// Starts a server that has a container with a check for each address.
+/// Starts a server and one container with an HTTP check for each of `targets`.
 fn start(
     targets: &[&str],
     port: u16,

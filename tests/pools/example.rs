@@ -1,4 +1,4 @@
-//! The example of deploy/pools, with real containers.
+//! Tests the example in `deploy/pools` with real containers.
 
 use std::process::Command;
 
@@ -10,10 +10,9 @@ use crate::cli::fixture::ServerFixture;
 use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
 use crate::support::needs;
 
-/// Where the example is.
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/pools");
 
-/// The services of the example at a port; they are removed in the end.
+/// The example's Compose services, identified by their port. They are removed on drop.
 struct ExampleServices(String);
 
 #[test]
@@ -62,10 +61,7 @@ fn the_manifests_have_the_same_corefile() -> anyhow::Result<()> {
     Ok(())
 }
 
-// === impl Services ===
-
 impl ExampleServices {
-    /// Runs docker-compose.
     fn compose(&self, arguments: &str) -> anyhow::Result<()> {
         let output = Command::new("docker-compose")
             .args([

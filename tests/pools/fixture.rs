@@ -1,4 +1,4 @@
-//! A server for `example.org`, and what it answers.
+//! Helpers that configure a server for `example.org` and check its answers.
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
@@ -10,15 +10,15 @@ use crate::console::schema::OpenApiDocument;
 use crate::observe::http::get;
 use crate::publish::fixture::eventually;
 
-/// Properties of a pool that decides within a second or two.
+/// Pool properties that detect a state change within a second or two.
 pub(super) const QUICK: &str = "interval 500ms; timeout 450ms; fall 2";
 
-/// A Corefile with these directives; a semicolon ends a line.
+/// Returns a Corefile with `directives`, in which a semicolon ends a line.
 pub(super) fn corefile(directives: &str) -> String {
     format!("example.org:@dns {{; bind 127.0.0.1; health 127.0.0.1:@health; prometheus 127.0.0.1:@metrics; {directives}; }}").replace(';', "\n")
 }
 
-/// The addresses of a name below `example.org`, sorted. Any code but NOERROR ends the test.
+/// Returns the sorted addresses of `label.example.org`. Panics on any rcode other than NOERROR.
 pub(super) fn addresses(site: &ServerFixture, label: &str) -> anyhow::Result<String> {
     let mut found = Vec::new();
     for rtype in [RecordType::A, RecordType::AAAA] {
@@ -37,7 +37,7 @@ pub(super) fn addresses(site: &ServerFixture, label: &str) -> anyhow::Result<Str
     Ok(found.join(" "))
 }
 
-/// Waits until a name has these addresses.
+/// Waits until `label.example.org` resolves to `wanted`.
 pub(super) fn await_addresses(
     site: &ServerFixture,
     label: &str,
@@ -54,7 +54,8 @@ pub(super) fn await_addresses(
     })
 }
 
-/// Waits until a command prints all these texts, and gives its exit code.
+/// Waits until the output of a `portolan` subcommand contains all `texts`, and returns its exit
+/// code.
 pub(super) fn await_output(
     site: &ServerFixture,
     command: &str,
@@ -76,12 +77,12 @@ pub(super) fn await_output(
     })
 }
 
-/// The JSON at a path.
+/// Fetches `path` from the health port and parses it as JSON.
 pub(super) fn json(site: &ServerFixture, path: &str) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&get(site.ports.health, path)?.1)?)
 }
 
-/// Checks that the API answers as it is described.
+/// Checks that the API response for `path` matches the OpenAPI schema.
 pub(super) fn ensure_described(site: &ServerFixture, path: &str) -> anyhow::Result<()> {
     OpenApiDocument(json(site, "/api/v1/openapi.json")?).check(
         "get",

@@ -1,4 +1,4 @@
-//! `portolan import a-healthy-dns`.
+//! Tests of `portolan import a-healthy-dns`.
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
@@ -100,7 +100,7 @@ fn error_for_a_bare_name_shows_the_list_syntax() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Imports a command line that ends in `--zone-resolutions` and `rest`.
+/// Runs the import with `rest` appended after `--zone-resolutions`.
 fn import(rest: &str) -> anyhow::Result<CommandOutput> {
     let line = format!(
         r#"import a-healthy-dns --hosted-zone example.org --ns ["ns2.example.com","ns1.example.com"] --zone-resolutions {rest}"#

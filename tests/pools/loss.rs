@@ -1,4 +1,4 @@
-//! The default timing, across a network that loses packets.
+//! Tests of the default check timing on a network with packet loss.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
     });
     network.namespace(0).enter(|| {
         let site = ServerFixture::start(&corefile(&pools.concat()))?;
-        // Right after a probe is the worst time to die.
+        // A failure right after a probe takes longest to detect.
         eventually(|| {
             ensure!(site.metric("portolan_checks_total")? >= 4.0);
             Ok(())

@@ -1,4 +1,4 @@
-//! The public address at other servers.
+//! Tests of publishing the public address to DNS providers.
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::Signal;
@@ -27,7 +27,7 @@ fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Resu
     await_metric(&site, "state_in_sync", 1.0)?;
     ensure!(mock.control("gandi", "zone")?.contains("600"));
 
-    // A dry run sees the edit, and leaves time to look at it. Each reload begins a cycle.
+    // A dry run detects the edit without correcting it. Each reload starts a new cycle.
     reload("dry_run", 1)?;
     mock.control("gandi", "add home.example.org A 192.0.2.66")?;
     reload("dry_run; interval 10s", 2)?;
@@ -172,7 +172,7 @@ fn a_name_of_traefik_waits_for_the_public_address_and_holds_up_no_other() -> any
     await_output(&site, "publish", &["nas.example.org. waiting"]).map(drop)
 }
 
-/// A Corefile that publishes a pool with one target, with `more` lines for the publisher.
+/// Returns a Corefile that publishes a pool with one target. `more` is added to the publisher.
 fn configuration(mock: &MockProviders, url: &str, target: &str, more: &str) -> String {
     let publish = mock.directive("gandi", &format!("names all; zone example.org; {more}"));
     corefile(&format!(

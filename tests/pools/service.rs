@@ -1,4 +1,4 @@
-//! A TCP service that behaves as it is told.
+//! A fake HTTP service with a configurable response.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
@@ -9,20 +9,17 @@ use std::thread;
 
 use nix::sys::socket::{Shutdown, shutdown};
 
-/// Answers each request with one text. Its port is closed when it is dropped.
+/// An HTTP server that sends the same response to every request. Dropping it closes its port.
 pub(crate) struct FakeHttpService {
-    /// The socket.
     listener: TcpListener,
-    /// The response; without one, connections are closed at once.
+    /// The raw response. If it is empty, connections are closed immediately.
     response: Arc<Mutex<String>>,
-    /// How many connections there were.
+    /// The number of accepted connections.
     connections: Arc<AtomicUsize>,
 }
 
-// === impl Service ===
-
 impl FakeHttpService {
-    /// Listens, and answers with status 200.
+    /// Starts a service that responds with status 200.
     pub(crate) fn start(address: &str, port: u16) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((address, port))?;
         let service = Self {
@@ -58,7 +55,7 @@ impl FakeHttpService {
         Ok(service)
     }
 
-    /// Answers with this status, perhaps followed by fields, and this body from now on.
+    /// Sets the response. `head` is the status, optionally followed by header lines.
     pub(crate) fn respond(&self, head: &str, body: &str) {
         let response = format!(
             "HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}",
@@ -67,7 +64,7 @@ impl FakeHttpService {
         *self.response.lock().unwrap_or_else(PoisonError::into_inner) = response;
     }
 
-    /// Closes connections at once from now on.
+    /// Makes the service close new connections immediately.
     pub(super) fn hang_up(&self) {
         self.response
             .lock()
@@ -75,12 +72,11 @@ impl FakeHttpService {
             .clear();
     }
 
-    /// Its URL.
     pub(crate) fn url(&self) -> anyhow::Result<String> {
         Ok(format!("http://{}/", self.listener.local_addr()?))
     }
 
-    /// How many connections there were.
+    /// Returns the number of accepted connections.
     pub(super) fn connections(&self) -> usize {
         self.connections.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! The public address, from coturn and from servers that speak HTTP.
+//! Tests of public address detection, with coturn and with HTTP services.
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
@@ -16,7 +16,7 @@ use crate::observe::http::get;
 use crate::publish::fixture::eventually;
 use crate::support::{needs, needs_root};
 
-/// A pool of the public addresses. Without a check nothing is sent to them.
+/// A pool that targets the public addresses. It has no check, so nothing is sent to them.
 const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";
 
 #[test]
@@ -26,8 +26,8 @@ fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
     }
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
-    // Without a route a socket fails to connect, and nothing would be sent on it anyway. These
-    // routes end in the namespace.
+    // Without a route, connecting would fail and hide any attempt to send. These routes end inside
+    // the namespace.
     for family in ["-4", "-6"] {
         namespace.run(
             &[
@@ -71,12 +71,12 @@ fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
             .iter()
             .filter(|it| it.contains("sa_family=AF_INET"))
         {
-            // To connect a UDP socket sends nothing: the default route is found by that.
+            // Connecting a UDP socket sends nothing; the server does it to find the default route.
             let is_look_up =
                 line.contains("connect(") && line.contains("<UDP") && line.contains("htons(53)");
             ensure!(is_look_up || line.contains("inet_addr(\"127."), "{line}");
         }
-        // What is sent on a connected socket names no address: only the listener may send.
+        // Sends on a connected socket show no address, so only the listener may send at all.
         let listener = format!("<UDP:[127.0.0.1:{}]>", ports.dns);
         site.await_count(&listener, 1)?;
         for line in site.process.lines() {
@@ -250,7 +250,7 @@ fn raw_prefers_a_pool_of_the_public_address_to_a_name_that_has_it_written_out() 
     Ok(())
 }
 
-/// Waits until the series of esddns that begin so have this sum.
+/// Waits until the series that start with `esddns_` and `series` sum to `value`.
 pub(super) fn await_metric(site: &ServerFixture, series: &str, value: f64) -> anyhow::Result<()> {
     eventually(|| {
         let series = format!("esddns_{series}");
@@ -264,7 +264,7 @@ pub(super) fn await_metric(site: &ServerFixture, series: &str, value: f64) -> an
     })
 }
 
-/// Servers with these responses, and their URLs.
+/// Starts one HTTP service for each response, and returns them with their space-separated URLs.
 pub(super) fn servers(
     responses: &[(&str, &str)],
 ) -> anyhow::Result<(Vec<FakeHttpService>, String)> {
@@ -278,7 +278,7 @@ pub(super) fn servers(
     Ok((services, urls.join(" ")))
 }
 
-/// Starts a server where a pool, a label and `host_ip` name the public address.
+/// Starts a server in which a pool, a label and `host_ip` all refer to the public address.
 fn start(properties: &str) -> anyhow::Result<(ServerFixture, FakeEngine)> {
     let engine = FakeEngine::in_temp_dir()?;
     let container =

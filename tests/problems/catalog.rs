@@ -1,4 +1,5 @@
-//! Every kind of problem in the sources is in the manual, and is staged by a test.
+//! Checks that every problem kind in the sources is documented in the manual and triggered by a
+//! test.
 
 use std::collections::BTreeSet;
 use std::fs;

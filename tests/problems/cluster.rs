@@ -1,4 +1,4 @@
-//! Problems of cluster members.
+//! Tests of the problems that cluster members report.
 
 use std::net::UdpSocket;
 
@@ -14,7 +14,7 @@ use crate::console::lists::api_get;
 use crate::publish::fixture::{container, eventually};
 use crate::support::{needs, needs_root};
 
-/// A server on a loopback address of its own, with its engine.
+/// A cluster member on its own loopback address, with its own engine.
 struct TestMember {
     site: ServerFixture,
     engine: EngineFixture,
@@ -217,7 +217,7 @@ fn localhost_is_not_shared_and_a_public_wildcard_of_a_member_is_reported() -> an
 #[test]
 fn too_many_records_are_a_problem_until_the_limit_is_raised() -> anyhow::Result<()> {
     let port = free_port();
-    // The publisher makes the member ask for the names that the other one wants published.
+    // The publisher makes the member request the other member's desired records.
     let publisher = format!(
         "}}; publish rfc2136 127.0.0.1:{} {{; owner home; zone example.org",
         free_port()

@@ -1,4 +1,5 @@
-//! Problems of Docker engines, their containers, and the detected address of the host.
+//! Tests of the problems reported for Docker engines, their containers and the detected host
+//! address.
 
 use std::fs::{self, Permissions};
 use std::net::{Ipv4Addr, TcpListener};
@@ -60,7 +61,7 @@ fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<(
     let path = socket(&engine);
     let set_mode = |path: &Path, mode| fs::set_permissions(path, Permissions::from_mode(mode));
     set_mode(path.parent().context("no directory")?, 0o755)?;
-    // The server would take the group of a socket that exists when it starts.
+    // The server would join the group of a socket that exists at startup.
     engine.0.end();
     fs::remove_file(&path)?;
     let site = ServerFixture::start_with(
@@ -156,7 +157,7 @@ fn bad_labels_are_a_notice_for_each_running_container() -> anyhow::Result<()> {
     control.rename(&EngineFixture::id("b"), "renamed");
     await_raised(&site, "bad_labels", "container renamed")?;
     control.destroy(&EngineFixture::id("a"));
-    // No event tells of this, only the next list.
+    // This removal causes no event; only the next container list shows it.
     control.forget(&EngineFixture::id("b"));
     engine.0.restart()?;
     await_cleared(&site, "bad_labels")
@@ -428,7 +429,8 @@ fn socket(engine: &EngineFixture) -> PathBuf {
     engine.host().trim_start_matches("unix://").into()
 }
 
-/// Creates a network with nothing but a loopback interface, or says why it cannot.
+/// Creates a network namespace with only a loopback interface. Returns `None`, after printing a
+/// notice, if that is not possible here.
 pub(super) fn isolated_host() -> anyhow::Result<Option<NetworkNamespace>> {
     if !needs(&["ip", "iptables-restore"]) || !needs_root() {
         return Ok(None);
@@ -442,7 +444,7 @@ pub(super) fn isolated_host() -> anyhow::Result<Option<NetworkNamespace>> {
     Ok(Some(host))
 }
 
-/// Adds an interface that has the default route, and leads nowhere.
+/// Adds an interface that has the default route but leads nowhere.
 pub(super) fn add_uplink(host: &NetworkNamespace, name: &str, address: &str) -> anyhow::Result<()> {
     let batch = format!(
         "link add {name} type veth peer name peer\nlink set peer up\nlink set {name} up\n\

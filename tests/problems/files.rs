@@ -1,4 +1,4 @@
-//! Problems of hosts files, Traefik's files and weights.
+//! Tests of the problems reported for hosts files, Traefik files and weights files.
 
 use std::fs::{self, File, Permissions};
 use std::io::Read as _;
@@ -40,7 +40,7 @@ pub(super) fn write(site: &ServerFixture, name: &str, text: &str) -> anyhow::Res
     Ok(fs::rename(directory.join(".draft"), directory.join(name))?)
 }
 
-/// Waits until `status` says that all is well.
+/// Waits until `status` reports the server as healthy.
 pub(super) fn await_healthy(site: &ServerFixture) -> anyhow::Result<()> {
     let is_healthy = || (api_get(site, "status").ok()?["state"] == "healthy").then_some(());
     wait_for(is_healthy).with_context(|| format!("{:#?}", api_get(site, "status")))
@@ -153,7 +153,7 @@ fn a_directory_that_cannot_be_watched_is_mentioned() -> anyhow::Result<()> {
         fs::write(&draft, HOST)?;
         fs::rename(draft, &file)
     };
-    // To watch a directory, one has to be allowed to list it.
+    // Watching a directory requires permission to list it.
     set_mode(directory.path(), 0o711)?;
     let site = serve_unprivileged(&file)?;
     replace()?;

@@ -1,4 +1,4 @@
-//! Upstreams that fail, upstreams that are not there yet, and clients that are refused.
+//! Tests of the problems reported for failing or unresolved upstreams and for refused clients.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -57,7 +57,7 @@ fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Re
         })?;
     let site = start(&format!("forward . {}", upstream.addr()))?;
     let controls = || upstream.queries().iter().filter(|it| it.is_probe()).count();
-    // The second control query shows that the result of the first has been taken in.
+    // The second control query shows that the result of the first has been processed.
     for round in 1..=2 {
         for number in 0..20 {
             site.ports

@@ -1,4 +1,4 @@
-//! Problems of `k8s_gateway`.
+//! Tests of the problems that `k8s_gateway` reports.
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::{dns_endpoint, ingress, object, service};

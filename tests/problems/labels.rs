@@ -1,4 +1,4 @@
-//! Names that labels may not claim, or that deserve attention.
+//! Tests of label names that are rejected or reported as sensitive.
 
 use anyhow::ensure;
 use portolan_testkit::docker::{FakeContainer, FakeService};

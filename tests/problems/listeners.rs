@@ -1,4 +1,4 @@
-//! Addresses that are not there yet, certificates, and dnstap.
+//! Tests of the problems reported for missing listen addresses, certificates and dnstap.
 
 use std::fs;
 use std::net::TcpListener;
@@ -134,7 +134,7 @@ fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::R
     install(&site, &good)?;
     await_cleared(&site, "certificate_expiring")?;
 
-    // A wrong path must not take the certificate from a listener that works.
+    // A wrong path must not remove the certificate from a working listener.
     site.rewrite(&encrypted(port, "typo.pem"))?;
     site.process.signal(Signal::SIGUSR1)?;
     site.await_count("the old configuration stays", 1)
@@ -184,7 +184,7 @@ fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<
     await_cleared(&site, "dnstap_fails")
 }
 
-/// Runs a test in a network of its own, whose only address is 127.0.0.1. The test gets a function
+/// Runs `test` in a network namespace whose only address is 127.0.0.1, and passes it a function
 /// that runs `ip` there.
 fn isolated(
     test: impl FnOnce(&dyn Fn(&str) -> anyhow::Result<()>) -> anyhow::Result<()> + Send,

@@ -1,4 +1,4 @@
-//! Problems of pools and of the public address.
+//! Tests of the problems reported for pools and the public address.
 
 use anyhow::ensure;
 use portolan_testkit::process::{Signal, free_port};

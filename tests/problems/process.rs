@@ -1,4 +1,4 @@
-//! Problems of the process itself, and the places where every problem shows.
+//! Tests of the problems of the process itself, and of the outputs in which every problem appears.
 
 use std::fs::{self, Permissions};
 use std::net::{TcpListener, UdpSocket};
@@ -283,7 +283,8 @@ fn a_log_that_is_not_read_is_a_problem_timing() -> anyhow::Result<()> {
 struct IsolatedServer(portolan_testkit::process::TestProcess);
 
 impl IsolatedServer {
-    /// Starts the server behind `wrapper`, which begins with options of unshare(1).
+    /// Starts the server through `wrapper`, which begins with options for unshare(1). Returns
+    /// `None` if a prerequisite is missing.
     fn start(wrapper: &[&str], corefile: &str) -> anyhow::Result<Option<Self>> {
         if !needs_root() || !needs(&["unshare", "nsenter", "ip", "setpriv"]) {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Problems of publishers.
+//! Tests of the problems that publishers report.
 
 use std::fs;
 
@@ -129,7 +129,7 @@ fn a_name_that_comes_back_after_each_deletion_is_a_problem() -> anyhow::Result<(
             &format!("add _portolan-a.x.example.org TXT {ownership_record}"),
         )?;
         mock.control("gandi", "add x.example.org A 198.51.100.1")?;
-        // A new name makes the publisher look at the zone.
+        // A new name makes the publisher list the zone again.
         let label = format!("n{round}");
         let name = format!("{label}.example.org");
         engine.control().run(container(&label, &name, "1.2.3.4"));

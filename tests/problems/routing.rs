@@ -1,4 +1,4 @@
-//! Directives, server blocks and names that no query reaches.
+//! Tests of the problems reported for directives, server blocks and names that no query reaches.
 
 use anyhow::{Context as _, ensure};
 use portolan_testkit::process::{Signal, wait_for};
@@ -67,7 +67,7 @@ fn view_after_a_block_without_a_view_is_a_problem() -> anyhow::Result<()> {
     await_cleared(&site, "unreachable_block")
 }
 
-/// Returns a server block that reads an engine, with further lines.
+/// Returns a server block that watches `engine`, with additional `lines`.
 fn docker_block(zones: &str, engine: &EngineFixture, lines: &str) -> String {
     format!(
         "{zones} {{\nbind 127.0.0.1\ndocker-cluster {{\ndocker_socket {}\n\

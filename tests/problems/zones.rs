@@ -1,4 +1,4 @@
-//! Problems of zone files, transfers and signing.
+//! Tests of the problems reported for zone files, transfers and signing.
 
 use std::fs::{self, Permissions};
 use std::net::UdpSocket;
@@ -21,7 +21,7 @@ use crate::support::{needs, needs_root, portolan};
 
 const FILE: &str = "file db example.org";
 
-/// Returns a zone whose copies are refreshed after half of `expire` seconds.
+/// Returns a zone file that secondaries refresh after half of `expire` seconds.
 fn zone(serial: u32, expire: u32) -> String {
     format!("$TTL 60\n@ SOA ns host {serial} 3600 1 {expire} 60\n@ NS ns\nns A 192.0.2.1\n")
 }
@@ -34,7 +34,7 @@ fn secondary_of(primaries: &str, properties: &str) -> String {
     format!("secondary example.org {{\ntransfer from {primaries}\n{properties}\n}}")
 }
 
-/// Returns a stored copy of a zone of three records, which was confirmed just now.
+/// Returns the stored form of a three-record secondary zone that has not expired.
 fn stored(zone: &str) -> String {
     let confirmed = u32::MAX;
     format!("; portolan zone copy, version 1\n; confirmed {confirmed:020}\n; records 3\n{zone}")
@@ -324,7 +324,7 @@ fn secondary_that_refuses_notify_is_a_problem_until_it_accepts_one() -> anyhow::
     let answer = |rcode| {
         let mut message = [0; 512];
         let (length, from) = secondary.recv_from(&mut message)?;
-        // QR, and the response code.
+        // Set QR and the response code.
         (message[2], message[3]) = (message[2] | 0x80, rcode);
         secondary.send_to(&message[..length], from)
     };
@@ -332,7 +332,7 @@ fn secondary_that_refuses_notify_is_a_problem_until_it_accepts_one() -> anyhow::
     let site = serve(&transfer_to(&address), &[("db", &zone(1, 60))])?;
     let title = format!("{address} does not accept NOTIFY for example.org.");
     let shown = || Some(api_get(&site, "status").ok()?["title"] == *title);
-    // A message may have been sent again, and only the answer to the last one counts.
+    // A NOTIFY may have been retransmitted, and only the response to the last one is used.
     let answer_until = |rcode, is_shown| {
         wait_for(|| {
             while answer(rcode).is_ok() {}

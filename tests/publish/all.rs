@@ -1,4 +1,4 @@
-//! `names all`.
+//! Tests of `names all`, which publishes every served name.
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;

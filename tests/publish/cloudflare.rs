@@ -1,4 +1,4 @@
-//! What belongs to others at Cloudflare: notes, tags, settings and zones.
+//! Tests that publishing to Cloudflare preserves other users' comments, tags, settings and zones.
 
 use anyhow::ensure;
 

@@ -1,4 +1,4 @@
-//! `portolan publish` and `portolan publish confirm`.
+//! Tests of `portolan publish` and `portolan publish confirm`.
 
 use std::process::Command;
 
@@ -15,7 +15,7 @@ use crate::cli::fixture::ServerPorts;
 use crate::observe::explain::check_shown;
 use crate::problems::await_raised;
 
-/// A zone with 12 names that are ours.
+/// Returns a zone with 12 names that the publisher owns.
 fn zone() -> String {
     let name = |n: u8| {
         let ownership_record = "\"heritage=external-dns,external-dns/owner=home\"";
@@ -69,7 +69,7 @@ fn names_are_listed_and_mass_deletions_wait_for_confirmation() -> anyhow::Result
          portolan publish confirm rfc2136",
     )?;
     ensure!(!run(&["publish", "confirm", "other"])?.0);
-    // The configuration of a server that does not run leads to no other.
+    // With the configuration of a stopped server, the command must not reach a different server.
     let ports = ServerPorts::choose();
     let other = ports.fill(".:@dns {\nhealth 127.0.0.1:@health\nwhoami\n}");
     let arguments = ["--conf", "Corefile", "publish", "confirm", "rfc2136"];

@@ -1,4 +1,4 @@
-//! Somebody else writes to the zone while names are published.
+//! Tests with another client that updates the zone while names are published.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use super::fixture::container;
 use super::fixture::soak_time;
 use super::peer::UpdateServerKind;
 
-/// The names that both want.
+/// The number of names that both writers compete for.
 const NAMES: u32 = 7;
 
-/// So many rounds a container lives.
+/// The lifetime of a container, in rounds.
 const CONTAINER_LIFETIME: u32 = 4;
 
 #[test]
@@ -27,7 +27,7 @@ fn records_of_a_concurrent_writer_are_left_unchanged() -> anyhow::Result<()> {
         let mut theirs: BTreeMap<String, (&str, &str)> = BTreeMap::new();
         let mut rounds = 0_u32;
         while begin.elapsed() < soak_time(10) {
-            // Containers want some of the names for a while, and somebody else others.
+            // Containers claim some of the names for a while, and the other writer claims others.
             let name = |number: u32| format!("n{}.example.org", number % NAMES);
             let id = |number: u32| format!("c{number}");
             engine.run(container(&id(rounds), &name(rounds * 5), "198.51.100.7"));
@@ -44,7 +44,7 @@ fn records_of_a_concurrent_writer_are_left_unchanged() -> anyhow::Result<()> {
                 };
                 let (rtype, value) = record;
                 let add = format!("prereq nxdomain {name}\nupdate add {name} 300 {rtype} {value}");
-                // Whoever comes first has the name.
+                // The first writer wins the name.
                 if peer.update(&add).is_ok() {
                     theirs.insert(name, record);
                 }
@@ -59,7 +59,7 @@ fn records_of_a_concurrent_writer_are_left_unchanged() -> anyhow::Result<()> {
             engine.destroy(&format!("c{round}"));
         }
         ensure!(rounds > NAMES, "{rounds} rounds");
-        // In the end nothing of ours is left.
+        // In the end none of the publisher's records remains.
         for number in 0..NAMES {
             let ownership_name = format!("_portolan-a.n{number}.example.org");
             peer.await_values(&ownership_name, "TXT", "")

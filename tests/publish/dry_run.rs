@@ -1,4 +1,4 @@
-//! What a dry run shows.
+//! Tests of the output of a dry run.
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;

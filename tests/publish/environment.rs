@@ -1,4 +1,4 @@
-//! The environment of external-dns-docker alone.
+//! Tests of publishing configured only by the environment variables of external-dns-docker.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -18,11 +18,11 @@ use crate::cli::fixture::run;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
 
-/// A Corefile that says nothing of publishing.
+/// A Corefile without a `publish` directive.
 const COREFILE: &str =
     ".:@dns {\n bind 127.0.0.1\n docker-cluster {\n host_ip 192.0.2.5\n linger 0s\n }\n}\n";
 
-/// What external-dns-docker has written for a container, and for one that is gone.
+/// The records that external-dns-docker wrote for a running container and for a removed one.
 const BEFORE: &str = "\
 update add app.example.org 300 A 198.51.100.7
 update add external-dns-docker-owner.app.example.org 300 TXT \"heritage=external-dns-docker,external-dns-docker/owner=dock\"
@@ -54,7 +54,7 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
         })?;
         let context = || format!("{kind:?}:\n{}", site.output());
 
-        // Its record is ours now, and was there all the time.
+        // The publisher has adopted the record without interrupting it.
         let ownership_record = "\"heritage=external-dns,external-dns/owner=dock\"";
         let is = |name: &str, rtype: &str, wanted: &str| {
             peer.await_values(&format!("{name}.example.org"), rtype, wanted)
@@ -63,7 +63,7 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
         is("_portolan-a.app", "TXT", ownership_record)?;
         is("external-dns-docker-owner.app", "TXT", "")?;
         is("app", "A", "198.51.100.7")?;
-        // Another host may have the name that no container here has.
+        // The orphaned name stays because it may belong to another host.
         is("old", "A", "198.51.100.8")?;
 
         run("b", "new.example.org", "198.51.100.9");

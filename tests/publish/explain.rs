@@ -1,4 +1,4 @@
-//! Why a name is not published, in the API, on the page and in a terminal.
+//! Tests that the API, the console and the CLI explain why a name is not published.
 
 use std::net::SocketAddr;
 
@@ -168,7 +168,7 @@ fn names_are_explained_in_zones_that_the_provider_lists() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Waits until a name is in a state, and checks what people are told of it.
+/// Waits until `name` has the publish state `state`, and checks its explanation.
 fn await_state(
     site: &ServerFixture,
     name: &str,

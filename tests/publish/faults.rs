@@ -1,4 +1,4 @@
-//! Transfers that break off or are altered, and a server that says nothing.
+//! Tests of truncated or altered zone transfers, and of an unreachable engine.
 
 use std::io;
 use std::io::Read as _;
@@ -20,42 +20,37 @@ use super::fixture::PublisherFixture;
 use super::fixture::container;
 use super::peer::UpdateServerKind;
 
-/// Between a client and a server: it passes messages on, and spoils one of each transfer.
+/// A TCP proxy that injects a fault into each zone transfer.
 struct FaultyProxy {
-    /// Where it listens.
     addr: SocketAddr,
-    /// What it has seen.
     stats: Arc<ProxyStats>,
 }
 
-/// What went through.
+/// Counters of the traffic that a `FaultyProxy` has relayed.
 #[derive(Default)]
 struct ProxyStats {
-    /// Transfers that were spoiled.
+    /// The number of faults injected.
     spoiled: AtomicUsize,
-    /// Updates.
+    /// The number of UPDATE messages.
     updates: AtomicUsize,
-    /// Messages of the longest transfer.
+    /// The number of messages in the longest transfer.
     messages: AtomicUsize,
 }
 
-/// What happens to a message of a transfer.
+/// A fault to inject into one message of a zone transfer.
 #[derive(Clone, Copy, Debug)]
 enum TransferFault {
-    /// Nothing.
     None,
-    /// The connection ends before the message with this number.
+    /// Closes the connection before the message with this index.
     Cut(usize),
-    /// The message with this number is another one.
+    /// Flips a bit in the message with this index.
     Alter(usize),
-    /// The message with this number is left out.
+    /// Omits the message with this index.
     Omit(usize),
 }
 
-// === impl Middleman ===
-
 impl FaultyProxy {
-    /// Stands in front of a server.
+    /// Starts a proxy in front of `server`.
     fn start(server: SocketAddr, fault: TransferFault) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let (addr, stats) = (listener.local_addr()?, Arc::<ProxyStats>::default());
@@ -63,7 +58,7 @@ impl FaultyProxy {
         thread::spawn(move || {
             for client in listener.incoming().map_while(Result::ok) {
                 let stats = Arc::clone(&shared);
-                // The end of a connection is no failure of the test.
+                // A closed connection is not a test failure.
                 thread::spawn(move || drop(pass(client, server, fault, &stats)));
             }
         });
@@ -71,7 +66,7 @@ impl FaultyProxy {
     }
 }
 
-/// Passes questions on, and their answers back.
+/// Relays requests and responses on one connection, injecting `fault` into transfers.
 fn pass(
     mut client: TcpStream,
     server: SocketAddr,
@@ -85,7 +80,7 @@ fn pass(
             stats.updates.fetch_add(1, Ordering::Relaxed);
         }
         send(&mut server, &question)?;
-        // The type stands behind the name `example.org`.
+        // The type follows the name `example.org`.
         let is_transfer = question.get(25..27) == Some(&[0, 252]);
         if !is_transfer {
             let answer = receive(&mut server)?;
@@ -116,7 +111,7 @@ fn pass(
     }
 }
 
-/// Receives a message.
+/// Reads one length-prefixed DNS message.
 pub(super) fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
@@ -125,13 +120,14 @@ pub(super) fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     Ok(message)
 }
 
-/// Sends a message.
+/// Writes one length-prefixed DNS message.
 pub(super) fn send(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
     stream.write_all(&[&length.to_be_bytes(), message].concat())
 }
 
-/// A zone whose transfer takes some messages, in which `app` is ours and to go.
+/// Returns a zone that needs several transfer messages, with an owned record `app` that is due for
+/// deletion.
 fn zone() -> String {
     let names: String = (0..60)
         .map(|n| format!("hand{n} A 198.51.100.{n}\n"))
@@ -168,7 +164,7 @@ fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Resul
             TransferFault::Alter(number),
             TransferFault::Omit(number),
         ] {
-            // The last message is what the others wait for.
+            // Omitting the last message would only make the client wait.
             if matches!(fault, TransferFault::Omit(last) if last + 1 == messages) {
                 continue;
             }
@@ -202,7 +198,7 @@ fn unreachable_engine_deletes_nothing() -> anyhow::Result<()> {
     let site = crate::cli::fixture::ServerFixture::start_with(&corefile, |launch, _| {
         super::fixture::with_key(launch)
     })?;
-    // It has tried, and says so.
+    // Wait until the failed connection attempt has been logged.
     wait_for(|| site.line("docker.sock")).with_context(|| site.output())?;
     portolan_testkit::process::pause(std::time::Duration::from_secs(3));
     let updates = proxy.stats.updates.load(Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! A server with a fake engine that publishes at a peer.
+//! A server with a fake engine that publishes container names, and shared helpers.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,24 +13,20 @@ use super::peer::SECRET;
 use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
 
-/// A server that publishes names of containers.
+/// A server that publishes the container names of a fake engine.
 pub(crate) struct PublisherFixture {
-    /// The server.
     pub(crate) site: ServerFixture,
-    /// Its engine.
     pub(crate) engine: FakeEngine,
 }
 
-/// The file of the key that may do all.
+/// Returns the file of the TSIG key that may transfer and update the zone.
 pub(super) fn key_file() -> String {
     format!("key \"portolan\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};\n")
 }
 
-// === impl Publisher ===
-
 impl PublisherFixture {
-    /// Starts one with these `publish` directives and containers that run already. The file
-    /// `token` has the token of the mocks.
+    /// Starts a server with `directives` and with `containers` already running. The file `token`
+    /// contains the token for the mocks.
     pub(crate) fn with(
         directives: &str,
         containers: impl IntoIterator<Item = FakeContainer>,
@@ -45,7 +41,7 @@ impl PublisherFixture {
         Ok(Self { site, engine })
     }
 
-    /// Waits for a line of the log that has all these texts.
+    /// Waits for a log line that contains all `texts`.
     pub(super) fn await_line(&self, texts: &[&str]) -> anyhow::Result<()> {
         eventually(|| {
             let output = self.site.output();
@@ -57,8 +53,8 @@ impl PublisherFixture {
         })
     }
 
-    /// Starts one that publishes at `server`, with further lines for `publish`. Names are
-    /// gone as soon as their container is.
+    /// Starts a server that publishes to `server` by RFC 2136, with `lines` added to the directive
+    /// and no linger time.
     pub(super) fn start(server: SocketAddr, lines: &str) -> anyhow::Result<Self> {
         let engine = FakeEngine::in_temp_dir()?;
         let lines = format!("key_file portolan.key\nlinger 0s\n{lines}");
@@ -68,13 +64,13 @@ impl PublisherFixture {
     }
 }
 
-/// A Corefile with `publish`, and lines for that.
+/// Returns a Corefile with a `publish rfc2136` directive that contains `lines`.
 pub(super) fn corefile(engine: &FakeEngine, server: SocketAddr, lines: &str) -> String {
     let lines = format!("owner home\nzone example.org\n{lines}");
     block(engine, &format!("publish rfc2136 {server} {{\n{lines}\n}}"))
 }
 
-/// A Corefile with the containers of an engine, and further directives.
+/// Returns a Corefile that watches `engine`, with additional `directives`.
 pub(crate) fn block(engine: &FakeEngine, directives: &str) -> String {
     format!(
         ".:@dns {{
@@ -93,22 +89,22 @@ pub(crate) fn block(engine: &FakeEngine, directives: &str) -> String {
     )
 }
 
-/// A launch with the file of the key.
+/// Adds the TSIG key file to a command.
 pub(super) fn with_key(launch: ProcessBuilder) -> ProcessBuilder {
     launch.file("portolan.key", &key_file())
 }
 
-/// A container that wants a name published.
+/// Returns a container with labels that publish `name` with `target`.
 pub(crate) fn container(id: &str, name: &str, target: &str) -> FakeContainer {
     FakeContainer::new(id, "external-dns.io/hostname", name).with("external-dns.io/target", target)
 }
 
-/// A container that wants its own name below `example.org`.
+/// Returns a container that publishes `label.example.org` with `target`.
 pub(super) fn app(label: &str, target: &str) -> FakeContainer {
     container(label, &format!("{label}.example.org"), target)
 }
 
-/// Repeats a check until it holds, for a minute at most.
+/// Retries `check` until it succeeds, for at most a minute.
 pub(crate) fn eventually<T>(mut check: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let begin = clock();
     loop {
@@ -119,7 +115,8 @@ pub(crate) fn eventually<T>(mut check: impl FnMut() -> anyhow::Result<T>) -> any
     }
 }
 
-/// How long a test goes on: so many seconds, unless `just soak-publish` asks for more.
+/// Returns the duration of a soak test: `usual` seconds, unless `PORTOLAN_SOAK_SECONDS` overrides
+/// it.
 pub(crate) fn soak_time(usual: u64) -> Duration {
     let asked = std::env::var("PORTOLAN_SOAK_SECONDS")
         .ok()

@@ -1,4 +1,4 @@
-//! How long a container waits for its record.
+//! Tests of the delay between a container's start and its published record.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use super::fixture::PublisherFixture;
 use super::fixture::container;
 use super::peer::UpdateServerKind;
 
-/// Containers that start, one after the other.
+/// The number of containers that start in turn.
 const CONTAINERS: u32 = 8;
 
-/// A record is there within this.
+/// The longest acceptable delay.
 const MAX_DELAY: Duration = Duration::from_secs(2);
 
 #[test]

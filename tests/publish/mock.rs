@@ -1,4 +1,4 @@
-//! Mocks of the providers that speak HTTP; `providers.py` has them.
+//! Mocks of the HTTP providers, implemented in `providers.py`.
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -9,29 +9,26 @@ use super::fixture::eventually;
 use crate::observe::http::get;
 use crate::support::needs;
 
-/// The token that may do all.
+/// An API token with write access.
 pub(crate) const TOKEN: &str = "token-that-may-write";
 
-/// The providers.
 pub(super) const PROVIDERS: [&str; 3] = ["cloudflare", "gandi", "webhook"];
 
-/// Any number of accounts, each named after its provider: `gandi`, `gandi-2`.
+/// A mock server for all HTTP providers. It hosts any number of accounts, each named after its
+/// provider, such as `gandi` or `gandi-2`.
 pub(crate) struct MockProviders {
-    /// Where it listens.
     pub(crate) port: u16,
-    /// The process.
     _process: TestProcess,
 }
 
-// === impl Mock ===
-
 impl MockProviders {
-    /// Starts it; nothing without Python, which is said.
+    /// Starts the mock on loopback. Returns `None`, after printing a notice, if Python is not
+    /// installed.
     pub(crate) fn start() -> anyhow::Result<Option<Self>> {
         Self::start_at("127.0.0.1")
     }
 
-    /// Starts it at an address.
+    /// Starts the mock at `address`.
     pub(crate) fn start_at(address: &str) -> anyhow::Result<Option<Self>> {
         if !needs(&["python3"]) {
             return Ok(None);
@@ -54,7 +51,7 @@ impl MockProviders {
         }))
     }
 
-    /// A `publish` for an account, called like it, that is quick to act.
+    /// Returns a `publish` directive for `account`, with the same name and without delays.
     pub(crate) fn directive(&self, account: &str, lines: &str) -> String {
         let provider = account.split('-').next().unwrap_or(account);
         let token = if provider == "webhook" {
@@ -69,7 +66,7 @@ impl MockProviders {
         )
     }
 
-    /// Has an account do or tell something.
+    /// Sends a control command to an account and returns the response.
     pub(crate) fn control(&self, account: &str, words: &str) -> anyhow::Result<String> {
         Ok(get(
             self.port,
@@ -78,7 +75,7 @@ impl MockProviders {
         .1)
     }
 
-    /// Types and values of a name below `example.org`, sorted.
+    /// Returns the sorted types and values of `label.example.org`.
     pub(crate) fn values(&self, account: &str, label: &str) -> anyhow::Result<String> {
         let (zone, name) = (
             self.control(account, "zone")?,
@@ -91,7 +88,7 @@ impl MockProviders {
             .join(" "))
     }
 
-    /// Waits until a name has these types and values.
+    /// Waits until `label.example.org` has the types and values `wanted`.
     pub(crate) fn await_values(
         &self,
         account: &str,
@@ -108,7 +105,7 @@ impl MockProviders {
         })
     }
 
-    /// Waits until these are all records of the zone.
+    /// Waits until the zone contains exactly the records `wanted`.
     pub(super) fn await_zone(&self, account: &str, wanted: &str) -> anyhow::Result<()> {
         eventually(|| {
             let found = self.control(account, "zone")?;

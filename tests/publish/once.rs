@@ -1,4 +1,4 @@
-//! `portolan publish --once` and `--withdraw`.
+//! Tests of `portolan publish --once` and `--withdraw`.
 
 use anyhow::ensure;
 
@@ -133,7 +133,7 @@ fn the_log_claims_no_change_and_no_further_attempt_that_is_not_made() -> anyhow:
     Ok(())
 }
 
-/// Runs `portolan publish`, which has to end with a code.
+/// Runs `portolan publish` with `flags` and checks that it exits with `code`.
 pub(super) fn publish(corefile: &str, flags: &[&str], code: i32) -> anyhow::Result<CommandOutput> {
     let (corefile, key) = (ServerPorts::choose().fill(corefile), key_file());
     let files = [

@@ -1,4 +1,4 @@
-//! Servers of others that take dynamic updates: BIND, Knot DNS and PowerDNS.
+//! Third-party servers that accept dynamic updates: BIND, Knot DNS and PowerDNS.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -22,7 +22,7 @@ pub(super) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";
 /// The secret of the key `reader`, which may transfer the zone.
 pub(super) const READER: &str = "c2VjcmV0IG9mIGEga2V5IHRoYXQgb25seSByZWFkcy4=";
 
-/// What somebody has written to the zone by hand.
+/// The initial, manually maintained zone.
 const ZONE: &str = "\
 $ORIGIN example.org.
 $TTL 300
@@ -35,36 +35,29 @@ alias CNAME hand
 *.w   A     198.51.100.2
 ";
 
-/// Which server it is.
+/// A DNS server implementation that accepts RFC 2136 updates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UpdateServerKind {
-    /// BIND.
     Bind,
-    /// Knot DNS.
     Knot,
-    /// PowerDNS.
     PowerDns,
 }
 
-/// A server with the zone `example.org`.
+/// A running BIND, Knot or PowerDNS server that accepts updates for `example.org`.
 #[derive(Debug)]
 pub(crate) struct UpdateServer {
-    /// The process.
     process: TestProcess,
-    /// Where it answers.
     addr: SocketAddr,
 }
 
-// === impl Kind ===
-
 impl UpdateServerKind {
-    /// Those that are installed, with what asks them.
+    /// Returns the implementations that are installed.
     pub(super) fn all() -> Vec<Self> {
         let all = [Self::Bind, Self::Knot, Self::PowerDns].into_iter();
         all.filter(|kind| kind.is_installed()).collect()
     }
 
-    /// Whether it is installed.
+    /// Returns whether this server and its tools are installed.
     pub(super) fn is_installed(self) -> bool {
         needs(match self {
             Self::Bind => &["named", "dig"],
@@ -73,12 +66,12 @@ impl UpdateServerKind {
         })
     }
 
-    /// Starts it with the zone.
+    /// Starts the server with the default zone.
     pub(crate) fn start(self) -> anyhow::Result<UpdateServer> {
         self.start_with(ZONE)
     }
 
-    /// Starts it with a zone of this text.
+    /// Starts the server with the zone file `zone`.
     pub(super) fn start_with(self, zone: &str) -> anyhow::Result<UpdateServer> {
         let port = free_port();
         let launch = match self {
@@ -89,7 +82,7 @@ impl UpdateServerKind {
         self.launch(launch, port, zone)
     }
 
-    /// Starts BIND, which also speaks TLS at a port.
+    /// Starts BIND with an additional TLS listener on `tls_port`.
     pub(super) fn bind_with_tls(
         identity: &PemIdentity,
         tls_port: u16,
@@ -103,7 +96,8 @@ impl UpdateServerKind {
         Self::Bind.launch(launch, port, ZONE)
     }
 
-    /// Starts BIND with the reverse zone of 192.0.2.0/24 too, in which .9 has a name.
+    /// Starts BIND with an additional reverse zone for 192.0.2.0/24, in which 192.0.2.9 has a PTR
+    /// record.
     pub(super) fn bind_with_reverse() -> anyhow::Result<UpdateServer> {
         let port = free_port();
         let statement = "zone \"2.0.192.in-addr.arpa\" { type primary; file \"reverse.db\"; \
@@ -117,7 +111,7 @@ impl UpdateServerKind {
         )
     }
 
-    /// Runs it, and waits until it has the zone.
+    /// Starts the process and waits until it serves the zone.
     fn launch(self, launch: ProcessBuilder, port: u16, zone: &str) -> anyhow::Result<UpdateServer> {
         let process = launch.file("zone.db", zone).start()?;
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -129,20 +123,17 @@ impl UpdateServerKind {
     }
 }
 
-// === impl Peer ===
-
 impl UpdateServer {
-    /// Where it answers.
     pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// What it wrote.
+    /// Returns the server's output so far.
     pub(super) fn output(&self) -> String {
         self.process.lines().join("\n")
     }
 
-    /// The values of a name and type, sorted.
+    /// Returns the sorted, space-separated values of an RRset.
     pub(super) fn look_up(&self, name: &str, rtype: &str) -> anyhow::Result<String> {
         let mut values: Vec<String> = dig(self.addr, &[name, rtype, "+short"])?
             .lines()
@@ -152,7 +143,7 @@ impl UpdateServer {
         Ok(values.join(" "))
     }
 
-    /// Waits until a name has these values, sorted.
+    /// Waits until the sorted values of an RRset equal `wanted`.
     pub(super) fn await_values(&self, name: &str, rtype: &str, wanted: &str) -> anyhow::Result<()> {
         let found = || self.look_up(name, rtype).ok();
         wait_for(|| found().filter(|found| found == wanted))
@@ -160,7 +151,7 @@ impl UpdateServer {
             .with_context(|| format!("{name} {rtype} is {:?}, not {wanted:?}", found()))
     }
 
-    /// All records of the zone but for the SOA.
+    /// Transfers the zone and returns all records except the SOA.
     pub(super) fn records(&self) -> anyhow::Result<BTreeSet<String>> {
         let key = format!("hmac-sha256:portolan:{SECRET}");
         let text = dig(self.addr, &["example.org", "axfr", "-y", &key])?;
@@ -172,7 +163,7 @@ impl UpdateServer {
         Ok(records.filter(is_content).collect())
     }
 
-    /// Has somebody else change the zone, in the words of nsupdate.
+    /// Updates the zone as another client would, with the nsupdate commands in `lines`.
     pub(super) fn update(&self, lines: &str) -> anyhow::Result<()> {
         let (address, port) = (self.addr.ip(), self.addr.port());
         let text = format!("server {address} {port}\nzone example.org\n{lines}\nsend\n");
@@ -188,7 +179,7 @@ impl UpdateServer {
     }
 }
 
-/// BIND, with further statements and options.
+/// Returns the command that starts BIND, with additional `statements` and `options`.
 fn bind(port: u16, statements: &str, options: &str) -> ProcessBuilder {
     let configuration = format!(
         "{statements} options {{ {options} \
@@ -208,7 +199,7 @@ fn bind(port: u16, statements: &str, options: &str) -> ProcessBuilder {
         .file("peer.conf", &configuration)
 }
 
-/// Knot DNS.
+/// Returns the command that starts Knot DNS.
 fn knot(port: u16) -> ProcessBuilder {
     let configuration = format!(
         "server:\n rundir: run\n listen: 127.0.0.1@{port}\n udp-workers: 1\n tcp-workers: 2\n \
@@ -227,7 +218,7 @@ fn knot(port: u16) -> ProcessBuilder {
         .file("db/.keep", "")
 }
 
-/// PowerDNS, whose database is made first.
+/// Returns the command that creates the PowerDNS database and starts the server.
 fn power_dns(port: u16) -> ProcessBuilder {
     let configuration = format!(
         "launch=gsqlite3\ngsqlite3-database=pdns.db\nlocal-address=127.0.0.1\nlocal-port={port}\n\

@@ -1,4 +1,4 @@
-//! Records follow containers, and nothing else changes.
+//! Tests that published records follow containers and that other records are unchanged.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::fixture::container;
 use super::peer::UpdateServer;
 use super::peer::UpdateServerKind;
 
-/// The records of a zone that are not ours.
+/// Returns the records of the zone that the publisher does not manage.
 fn others(peer: &UpdateServer) -> anyhow::Result<BTreeSet<String>> {
     let ours = ["app.", "six.", "own.", "web.", "_portolan-"];
     let is_ours = |record: &String| ours.iter().any(|name| record.starts_with(name));
@@ -47,13 +47,13 @@ fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::
         let ownership_record = "\"heritage=external-dns,external-dns/owner=home\"";
         is("_portolan-a.app", "TXT", ownership_record)?;
 
-        // A second container has the name as well, and then the first has it no more.
+        // A second container adds the same name, and then the first is removed.
         engine.run(container("d", "app.example.org", "198.51.100.8"));
         is("app", "A", "198.51.100.7 198.51.100.8")?;
         engine.destroy("a");
         is("app", "A", "198.51.100.8")?;
 
-        // Another type, to and fro.
+        // Change the record type and change it back.
         engine.destroy("d");
         engine.run(container("e", "app.example.org", "hand.example.org"));
         is("app", "CNAME", "hand.example.org.")?;
@@ -64,7 +64,7 @@ fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::
         engine.run(container("g", "app.example.org", "198.51.100.9"));
         is("app", "A", "198.51.100.9")?;
 
-        // What somebody has made by hand is not ours to change.
+        // Manually created records must not be changed.
         for (id, name, target) in [
             ("h", "hand.example.org", "198.51.100.10"),
             ("i", "alias.example.org", "198.51.100.10"),
@@ -97,7 +97,7 @@ fn zone_is_queried_name_by_name_without_axfr() -> anyhow::Result<()> {
         let before = peer.records()?;
         let publisher = PublisherFixture::start(peer.addr(), "no_axfr")?;
         let engine = publisher.engine.control();
-        // A wildcard has an answer for the second one.
+        // The second name already matches a wildcard.
         for (id, name) in [("a", "app"), ("b", "x.w")] {
             let name = format!("{name}.example.org");
             engine.run(container(id, &name, "198.51.100.7"));
@@ -127,7 +127,7 @@ fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
         publisher.site.end()?;
         let serial = peer.look_up("example.org", "SOA")?;
 
-        // Nothing is written where nothing has changed, and what is gone goes.
+        // Nothing is written at startup, and orphaned records are deleted after the linger time.
         let publisher = PublisherFixture::start(peer.addr(), "linger 1s")?;
         let is_known = || publisher.site.line("DNS preflight check passed");
         wait_for(is_known).with_context(|| publisher.site.output())?;
@@ -143,7 +143,7 @@ fn a_container_or_an_engine_that_restarts_changes_nothing() -> anyhow::Result<()
         return Ok(());
     }
     let peer = UpdateServerKind::Bind.start()?;
-    // With a time to linger, as it is without configuration.
+    // Use a linger time, as the default configuration does.
     let mut publisher = PublisherFixture::start(peer.addr(), "linger 5m")?;
     let engine = publisher.engine.control();
     engine.run(container("a", "app.example.org", "198.51.100.7"));

@@ -1,4 +1,4 @@
-//! Each mistake of a newcomer has a message that names it.
+//! Tests that each common setup error produces a message that names it.
 
 use std::fs;
 
@@ -17,12 +17,13 @@ use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
 use crate::support::skip;
 
-/// A file with a key.
+/// Returns a TSIG key file in BIND's format.
 fn key(name: &str, algorithm: &str, secret: &str) -> String {
     format!("key \"{name}\" {{ algorithm {algorithm}; secret \"{secret}\"; }};\n")
 }
 
-/// Where Debian has the library that fakes clocks, for any architecture.
+/// Returns the path of libfaketime on Debian, or `None` (after printing a notice) if it is not
+/// installed.
 fn clock_library() -> Option<String> {
     let found = fs::read_dir("/usr/lib")
         .ok()?
@@ -42,7 +43,7 @@ fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
     for kind in UpdateServerKind::all() {
         let peer = kind.start()?;
         let before = peer.records()?;
-        // PowerDNS refuses a key without a word.
+        // PowerDNS rejects a key without giving a reason.
         let refused = |own: &'static str| match kind {
             UpdateServerKind::PowerDns => "rejected a request signed with the key",
             _ => own,

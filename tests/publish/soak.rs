@@ -1,4 +1,5 @@
-//! Providers that hang, refuse, lie and lose answers: each fault at each provider, side by side.
+//! A soak test of providers that hang, refuse, return wrong data or lose responses. Every fault
+//! runs against every provider concurrently.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -30,10 +31,10 @@ use super::mock::PROVIDERS;
 use super::peer::UpdateServer;
 use super::peer::UpdateServerKind;
 
-/// The faults. Each has the names below its own in `example.org`.
+/// The injected faults. Each uses the names below `FAULT.example.org`.
 const FAULTS: [&str; 4] = ["hang", "refuse", "lie", "lose"];
 
-/// The address of most containers.
+/// The address of most test containers.
 const TARGET: &str = "198.51.100.1";
 
 #[test]
@@ -120,7 +121,7 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
     for (account, fault) in accounts() {
         let damage = mock.control(&account, "damage")?;
         ensure!(damage.is_empty(), "{account}: {damage}");
-        // What a liar only claims to have deleted may stay.
+        // Records that a lying provider only claims to have deleted may remain.
         eventually(|| {
             let zone = mock.control(&account, "zone")?;
             ensure!(
@@ -137,26 +138,26 @@ fn timing_faulty_providers_cost_no_record_and_no_answer() -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The accounts at the mocks, and the fault of each.
+/// Returns each mock account with its fault.
 fn accounts() -> impl Iterator<Item = (String, &'static str)> {
     FAULTS
         .into_iter()
         .flat_map(|fault| PROVIDERS.map(|provider| (format!("{provider}-{fault}"), fault)))
 }
 
-/// The properties of the publishers that meet a fault.
+/// Returns the `publish` properties for the publishers that are exposed to `fault`.
 fn lines(fault: &str) -> String {
     format!("zone example.org\ndomain {fault}.example.org\ntimeout 3s\nmax_delete 100%")
 }
 
-/// A name for each fault, as a label has them.
+/// Returns a label value with one name for each fault.
 fn names(label: &str) -> String {
     FAULTS
         .map(|fault| format!("{label}.{fault}.example.org"))
         .join(",")
 }
 
-/// Waits until all providers have the address of a container.
+/// Waits until all providers have `target` for the names of `label`.
 fn await_everywhere(
     mock: &MockProviders,
     peer: &UpdateServer,
@@ -176,14 +177,15 @@ fn await_everywhere(
     Ok(())
 }
 
-/// The records of a peer that must not change.
+/// Returns the records of `peer` that must never change.
 fn stable_records(peer: &UpdateServer) -> anyhow::Result<BTreeSet<String>> {
     let mut records = peer.records()?;
     records.retain(|it| !it.starts_with("move") && !it.contains("brief"));
     Ok(records)
 }
 
-/// Stands in front of a server, and spoils two of three connections while it `is_faulty`.
+/// Starts a proxy in front of `server` that injects `fault` into two of three connections while
+/// `is_faulty` is set.
 fn start_faulty_proxy(
     server: SocketAddr,
     fault: &'static str,
@@ -194,14 +196,15 @@ fn start_faulty_proxy(
     thread::spawn(move || {
         for (number, client) in listener.incoming().map_while(Result::ok).enumerate() {
             let fault = (is_faulty.load(Ordering::Relaxed) && number % 3 != 0).then_some(fault);
-            // The end of a connection is no failure of the test.
+            // A closed connection is not a test failure.
             thread::spawn(move || drop(relay_with_fault(client, server, fault, number % 7)));
         }
     });
     Ok(address)
 }
 
-/// Passes messages on, and spoils the answers to updates and all after the first `good` ones.
+/// Relays one connection, injecting `fault` into responses to updates and into all responses after
+/// the first `good` ones.
 fn relay_with_fault(
     mut client: TcpStream,
     server: SocketAddr,

@@ -1,4 +1,4 @@
-//! `portolan publish --take-over`.
+//! Tests of `portolan publish --take-over`.
 
 use anyhow::ensure;
 
@@ -128,7 +128,7 @@ fn a_takeover_works_without_a_server_and_has_a_dry_run() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the command against a server, and checks its exit code.
+/// Runs `portolan publish --take-over` against a running server and checks its exit code.
 fn take_over(
     publisher: &PublisherFixture,
     words: &[&str],

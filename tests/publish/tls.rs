@@ -1,4 +1,4 @@
-//! Providers behind TLS.
+//! Tests of publishing over TLS.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Cloudflare, Gandi and webhooks.
+//! Tests of publishing to Cloudflare, Gandi and webhooks.
 
 use std::path::Path;
 use std::process::Command;
@@ -18,7 +18,7 @@ use super::mock::TOKEN;
 use crate::observe::http::get;
 use crate::support::skip;
 
-/// The text of our marks.
+/// The text of the publisher's ownership records.
 const OWNERSHIP: &str = "heritage=external-dns,external-dns/owner=home";
 
 #[test]
@@ -377,7 +377,7 @@ fn timing_a_refused_token_is_named_never_shown_and_read_again() -> anyhow::Resul
         let directive = mock.directive(account, &format!("token_file {}", file.path().display()));
         let publisher =
             PublisherFixture::with(&format!("debug\n{directive}"), [app("app", "198.51.100.1")])?;
-        // The mock repeats the token in its answer.
+        // The mock echoes the token in its response.
         let report = eventually(|| {
             let (_, report) = get(publisher.site.ports.health, "/api/v1/publish")?;
             ensure!(report.contains("does not accept the token"), "{report}");

@@ -1,4 +1,4 @@
-//! Webhooks that refuse records, fail, and behave like particular routers.
+//! Tests of webhooks that refuse records, fail, or imitate particular routers.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -8,7 +8,7 @@ use super::fixture::{PublisherFixture, app, container};
 use super::mock::MockProviders;
 use crate::problems::{await_cleared, await_raised};
 
-/// The accounts of the routers, and the properties that they need.
+/// The mock accounts of the routers, with the properties that each needs.
 const ROUTERS: [(&str, &str); 4] = [
     ("webhook-unifi", ""),
     ("webhook-mikrotik", ""),
@@ -18,7 +18,7 @@ const ROUTERS: [(&str, &str); 4] = [
 
 const NAMES: u8 = 16;
 
-/// `PORTOLAN_WEBHOOK_ROUNDS` asks for more rounds.
+/// The default number of rounds. `PORTOLAN_WEBHOOK_ROUNDS` overrides it.
 const ROUNDS: u32 = 5;
 
 #[test]
@@ -177,7 +177,7 @@ fn a_name_whose_second_value_is_refused_gets_its_old_record_back() -> anyhow::Re
     let directive = mock.directive("webhook", "backoff 1h 1h");
     let publisher = PublisherFixture::with(&directive, [app("app", "10.0.0.3")])?;
     publisher.await_line(&["preflight check passed"])?;
-    // The name, its mark and one more record fit.
+    // The quota allows the name, its ownership record and one more record.
     mock.control("webhook", "set quota 3")?;
     let more = container("b", "app.example.org", "10.0.0.1,10.0.0.2");
     publisher.engine.control().run(more);

@@ -1,4 +1,4 @@
-//! Clients that ask all the time, know the right answers, and count the faults.
+//! Clients that query continuously, compare the answers with the expected ones, and count failures.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,13 +18,13 @@ use super::member::{NUMBERS, addr};
 use crate::dns::answer::{addresses, rcode};
 use crate::publish::fixture::eventually;
 
-/// What upstreams answer.
+/// The address that the upstreams return for every name.
 pub(super) const FORWARDED: &str = "192.0.2.99";
 
 /// The answer for a name that does not exist.
 pub(super) const GONE: &str = "NXDomain";
 
-/// Names whose answers never change. Each query has another number for `#`.
+/// Names whose answers never change. `#` is replaced with a new number in each query.
 const STABLE_ANSWERS: [(&str, &str); 11] = [
     ("localhost", "127.0.0.1"),
     ("nas.example", "192.0.2.1"),
@@ -39,39 +39,33 @@ const STABLE_ANSWERS: [(&str, &str); 11] = [
     ("n#.example.org", GONE),
 ];
 
-/// The pause between two queries.
 const QUERY_INTERVAL: Duration = Duration::from_millis(40);
 
-/// The clients of both members.
+/// The query load on both members, with its expected answers and failure counters.
 pub(super) struct SoakClients {
-    /// What is right. It is locked while a query is out, so that no change overtakes the answer.
+    /// The expected answers. The lock is held during a query, so that they cannot change before the
+    /// answer is checked.
     expected: Mutex<ExpectedAnswers>,
-    /// When the run began.
     begin: Instant,
-    /// Whether it has ended.
     is_over: AtomicBool,
-    /// Queries sent.
     queries: AtomicUsize,
-    /// Wrong answers.
     wrong: AtomicUsize,
-    /// Queries without an answer.
+    /// The number of queries without a response.
     lost: AtomicUsize,
-    /// Those two, and all other faults.
+    /// The total number of failures, including wrong and lost answers.
     faults: AtomicUsize,
 }
 
-/// Who has to answer what.
+/// The members to query and the answers that they must give.
 struct ExpectedAnswers {
-    /// The members that run.
+    /// The numbers of the running members.
     members: Vec<u16>,
-    /// The right answers of each name: two while it changes.
+    /// The acceptable answers for each name. There are two while a change propagates.
     answers: BTreeMap<String, Vec<String>>,
 }
 
-// === impl Clients ===
-
 impl SoakClients {
-    /// Clients that know no name yet.
+    /// Creates clients with no expected names yet.
     pub(super) fn new() -> Self {
         Self {
             expected: Mutex::new(ExpectedAnswers {
@@ -87,13 +81,13 @@ impl SoakClients {
         }
     }
 
-    /// Waits for the names that never change.
+    /// Waits until all `STABLE_ANSWERS` are served.
     pub(super) fn await_stable_answers(&self) -> anyhow::Result<()> {
         self.settle(&STABLE_ANSWERS)
     }
 
-    /// Does something that gives names other answers. Until all members have a new answer, the old
-    /// one is right too.
+    /// Runs `action`, which changes the answers of some names. The old answers stay acceptable
+    /// until all members give the new ones.
     pub(super) fn change(
         &self,
         answers: &[(&str, &str)],
@@ -108,7 +102,7 @@ impl SoakClients {
         self.settle(answers)
     }
 
-    /// Waits until all members give these answers. From then on no others are right.
+    /// Waits until all members give `answers`, and then accepts only those.
     pub(super) fn settle(&self, answers: &[(&str, &str)]) -> anyhow::Result<()> {
         let members = self.expected().members.clone();
         for (name, answer) in answers {
@@ -122,17 +116,17 @@ impl SoakClients {
         Ok(())
     }
 
-    /// Asks for a name no more.
+    /// Stops querying `name`.
     pub(super) fn forget(&self, name: &str) {
         self.expected().answers.remove(name);
     }
 
-    /// Asks these members from now on.
+    /// Sets the members to query.
     pub(super) fn set_members(&self, members: &[u16]) {
         self.expected().members = members.to_vec();
     }
 
-    /// Asks each member for each name in turn, until the run is over.
+    /// Queries each member for each name in turn until the run is over.
     pub(super) fn run_queries(&self) {
         for turn in (0_usize..).take_while(|_| !self.is_over()) {
             pause(QUERY_INTERVAL);
@@ -145,10 +139,12 @@ impl SoakClients {
         }
     }
 
-    /// Asks a member once, now and then over TCP or for signatures, and judges the answer.
+    /// Sends one query, sometimes over TCP or with the DO bit, and records a failure unless the
+    /// answer is in `right`.
     pub(super) fn query_and_check(&self, member: u16, name: &str, right: &[String]) {
         let (count, name) = (self.queries.fetch_add(1, Relaxed), self.numbered(name));
-        // The periods are primes above the number of names, so that each name is asked in each way.
+        // The periods are primes greater than the number of names, so that every name is queried in
+        // every way.
         let client = if count % 37 < 4 {
             DnsClient::tcp
         } else {
@@ -170,7 +166,7 @@ impl SoakClients {
         self.record(&format!("{name} at member {member}"), Err(fault));
     }
 
-    /// Counts and prints a fault, if the outcome is one.
+    /// Counts and prints a failure if `outcome` is an error.
     pub(super) fn record(&self, what: &str, outcome: anyhow::Result<()>) {
         if let Err(fault) = outcome {
             self.faults.fetch_add(1, Relaxed);
@@ -181,27 +177,24 @@ impl SoakClients {
         }
     }
 
-    /// Whether they have asked, and found no fault.
+    /// Returns whether enough queries were sent and no failure was recorded.
     pub(super) fn have_passed(&self) -> bool {
         self.queries.load(Relaxed) > 100 && self.faults.load(Relaxed) == 0
     }
 
-    /// Ends the run.
     pub(super) fn stop(&self) {
         self.is_over.store(true, Relaxed);
     }
 
-    /// Whether the run has ended.
     pub(super) fn is_over(&self) -> bool {
         self.is_over.load(Relaxed)
     }
 
-    /// A name with a number for its `#` that no cache has seen.
+    /// Replaces `#` in `name` with a new number, so that the name is not cached.
     fn numbered(&self, name: &str) -> String {
         name.replace('#', &self.begin.elapsed().as_nanos().to_string())
     }
 
-    /// What is right.
     fn expected(&self) -> MutexGuard<'_, ExpectedAnswers> {
         self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -219,7 +212,7 @@ impl fmt::Display for SoakClients {
     }
 }
 
-/// Waits until a server gives an answer.
+/// Waits until `server` answers `name` with `answer`.
 pub(super) fn await_answer(server: SocketAddr, name: &str, answer: &str) -> anyhow::Result<()> {
     eventually(|| {
         let found = summary(&DnsClient::udp(server).query(name, RecordType::A)?);
@@ -231,7 +224,7 @@ pub(super) fn await_answer(server: SocketAddr, name: &str, answer: &str) -> anyh
     })
 }
 
-/// The sorted addresses of a response, or else its code.
+/// Returns the sorted addresses of a response, or its rcode if there are none.
 fn summary(response: &Message) -> String {
     let mut found: Vec<_> = addresses(response)
         .iter()

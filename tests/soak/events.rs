@@ -1,4 +1,4 @@
-//! What happens to the members and their neighbors.
+//! The disturbances that the soak test applies to the members and to the servers around them.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -15,10 +15,10 @@ use crate::dns::transfers::peer::{SECRET, TransferPeer, transfer};
 use crate::docker::engine::TestContainer;
 use crate::publish::fixture::eventually;
 
-/// Something that happens, and is over when the function returns.
+/// A function that applies one disturbance and returns once the system has recovered.
 type SoakEvent = fn(&mut SoakEnvironment<'_>) -> anyhow::Result<()>;
 
-/// The events, in their order.
+/// The events in the order in which they are triggered.
 pub(super) const EVENTS: [(&str, SoakEvent); 6] = [
     ("frozen upstreams", |site| site.freeze_upstreams()),
     ("edited files", |site| site.edit_files()),
@@ -28,43 +28,39 @@ pub(super) const EVENTS: [(&str, SoakEvent); 6] = [
     ("followers", |site| site.await_followers()),
 ];
 
-/// Names that only upstreams know.
+/// Names that are resolved by the upstreams.
 const UPSTREAM_NAMES: [(&str, &str); 3] = [
     ("cached.example.net", FORWARDED),
     ("n#.example.net", FORWARDED),
     ("n#.plain.example", FORWARDED),
 ];
 
-/// The pool while both targets are up.
+/// The pool's answer while both targets are up.
 const WHOLE_POOL: [(&str, &str); 1] = [("pool.example.org", "127.0.1.1 127.0.1.2")];
 
-/// How many containers run at a time.
+/// The number of containers that run at a time.
 const RUNNING: usize = 3;
 
-/// Everything that runs.
+/// All processes and state of a soak run.
 pub(super) struct SoakEnvironment<'a> {
-    /// The containers, oldest first. They are removed before their engines end.
+    /// The running containers, oldest first. Declared first, so that they are removed before their
+    /// engines stop.
     containers: VecDeque<(usize, TestContainer)>,
-    /// The members.
     pub(super) members: [SoakMember; 2],
-    /// Their neighbors.
     neighbors: ExternalServices,
-    /// Their secondaries, each with its primary.
+    /// The secondaries, each with the address of its primary.
     secondaries: Vec<(TransferPeer, SocketAddr)>,
-    /// Their clients.
     clients: &'a SoakClients,
-    /// How many containers were started.
+    /// The number of containers started so far.
     started: usize,
-    /// The numbers of those removed since the followers were last asked.
+    /// The numbers of the containers removed since the last `await_followers`.
     removed: Vec<usize>,
-    /// The version of the files.
+    /// The current version of the edited files.
     version: u32,
 }
 
-// === impl Site ===
-
 impl<'a> SoakEnvironment<'a> {
-    /// Starts everything, and tells the clients what to expect.
+    /// Starts everything and sets the clients' expected answers.
     pub(super) fn start(clients: &'a SoakClients) -> anyhow::Result<Self> {
         let neighbors = ExternalServices::start()?;
         let [one, two] =
@@ -86,7 +82,7 @@ impl<'a> SoakEnvironment<'a> {
         Ok(site)
     }
 
-    /// Starts a container, on the hosts in turn, and removes the oldest.
+    /// Starts a container, alternating between the hosts, and removes the oldest one.
     pub(super) fn replace_container(&mut self) -> anyhow::Result<()> {
         let number = self.started;
         self.started += 1;
@@ -110,7 +106,7 @@ impl<'a> SoakEnvironment<'a> {
         Ok(())
     }
 
-    /// Waits until secondaries and providers have the containers that run, and no others.
+    /// Waits until the secondaries and providers have records for exactly the running containers.
     pub(super) fn await_followers(&mut self) -> anyhow::Result<()> {
         let running = self.containers.iter().map(|(number, _)| (*number, true));
         for (number, runs) in running.chain(self.removed.drain(..).map(|number| (number, false))) {
@@ -141,21 +137,21 @@ impl<'a> SoakEnvironment<'a> {
         Ok(())
     }
 
-    /// Freezes one upstream, which no client may notice, and then the other one too.
+    /// Freezes one upstream, which must not affect clients, and then both.
     fn freeze_upstreams(&self) -> anyhow::Result<()> {
         let [one, two] = &self.neighbors.upstreams;
         self.query_while_frozen(one, &[FORWARDED.to_owned()])?;
         for (name, _) in UPSTREAM_NAMES {
             self.clients.forget(name);
         }
-        // dnsmasq has a process for each TCP connection, which goes on answering.
+        // dnsmasq forks for each TCP connection, and those processes keep answering.
         self.query_while_frozen(two, &[FORWARDED.to_owned(), "ServFail".to_owned()])?;
         one.signal(Signal::SIGCONT)?;
         two.signal(Signal::SIGCONT)?;
         self.clients.settle(&UPSTREAM_NAMES)
     }
 
-    /// Freezes an upstream, and asks for many new names at once.
+    /// Freezes an upstream and queries many new names concurrently.
     fn query_while_frozen(&self, upstream: &TestProcess, right: &[String]) -> anyhow::Result<()> {
         upstream.signal(Signal::SIGSTOP)?;
         let clients = self.clients;
@@ -192,7 +188,7 @@ impl<'a> SoakEnvironment<'a> {
             })
     }
 
-    /// Lets a target of the pool fail and recover.
+    /// Makes a pool target fail and recover.
     fn fail_target(&self) -> anyhow::Result<()> {
         let respond = |status| {
             self.neighbors.targets[0].respond(status, "");
@@ -232,7 +228,8 @@ impl<'a> SoakEnvironment<'a> {
         withdrawn.and(returned)
     }
 
-    /// Reloads each member with a mistake, with one more zone, and as it was.
+    /// Reloads each member with an invalid configuration, then with an extra zone, then with the
+    /// original.
     fn reload(&self) -> anyhow::Result<()> {
         for member in &self.members {
             member.reload("mistake\n", "the old configuration stays")?;
@@ -244,7 +241,7 @@ impl<'a> SoakEnvironment<'a> {
     }
 }
 
-/// The name and the address of the container with a number.
+/// Returns the DNS name and the address of container `number`.
 fn record(number: usize) -> (String, String) {
     (
         format!("c{number}.example.org"),

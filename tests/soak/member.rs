@@ -1,4 +1,4 @@
-//! A server under test, and its Docker Engine.
+//! A cluster member of the soak test, with its own Docker Engine.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -15,33 +15,28 @@ use crate::observe::http::get;
 use crate::publish::fixture::eventually;
 use crate::publish::mock::TOKEN;
 
-/// The numbers of the members. Their ports and addresses end in them.
+/// The member numbers, which form the last digit of each member's ports and addresses.
 pub(super) const NUMBERS: [u16; 2] = [1, 2];
 
-/// The configuration of both.
+/// The Corefile of both members.
 pub(super) const COREFILE: &str = include_str!("Corefile");
 
-/// Names another program to test, such as the static one.
+/// The environment variable that selects another binary to test, such as the static one.
 pub(super) const CHOSEN_BINARY: &str = "PORTOLAN_SOAK_BINARY";
 
-/// Variables of the Corefile, with their values.
+/// Environment variables that the Corefile refers to, with their values.
 pub(super) type CorefileVariables = Vec<(&'static str, String)>;
 
-/// One of the two.
+/// One of the two servers in the soak test, with its Docker Engine.
 pub(super) struct SoakMember {
-    /// Its process, which may have been killed.
+    /// The server process, which may have been killed.
     process: TestProcess,
-    /// Its engine.
     pub(super) dockerd: Dockerd,
-    /// Its number.
     pub(super) number: u16,
-    /// Its environment.
     variables: CorefileVariables,
-    /// What it wrote before it was last killed.
+    /// The output of this member's earlier processes.
     past: Vec<String>,
 }
-
-// === impl Member ===
 
 impl SoakMember {
     /// Starts the engine and the server.
@@ -58,19 +53,18 @@ impl SoakMember {
         })
     }
 
-    /// Its process.
     pub(super) fn process(&self) -> &TestProcess {
         &self.process
     }
 
-    /// Starts the server again, with a version of its files.
+    /// Restarts the server with `version` of its files.
     pub(super) fn restart(&mut self, version: u32) -> anyhow::Result<()> {
         self.past.extend(self.process.lines());
         self.process = launch(self.number, &self.variables, version)?;
         Ok(())
     }
 
-    /// Replaces its files by another version, as an editor does.
+    /// Replaces the member's files with `version`, by renaming as an editor does.
     pub(super) fn edit(&self, version: u32) -> anyhow::Result<()> {
         let directory = self.process.directory();
         for (name, text) in files(version) {
@@ -80,7 +74,8 @@ impl SoakMember {
         Ok(())
     }
 
-    /// Reloads it with further directives, and waits for another line that tells the outcome.
+    /// Reloads the server with additional `directives`, and waits for a new log line that contains
+    /// `outcome`.
     pub(super) fn reload(&self, directives: &str, outcome: &str) -> anyhow::Result<()> {
         let seen = self.process.lines().len();
         fs::write(self.process.directory().join("reloaded"), directives)?;
@@ -92,7 +87,8 @@ impl SoakMember {
         })
     }
 
-    /// Stops the server, which has to end in good order, with no panic of its own.
+    /// Stops the server and checks that it exits cleanly, with no panics other than the known one
+    /// in memberlist.
     pub(super) fn stop(&mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::SIGTERM)?;
         let status = self
@@ -100,9 +96,10 @@ impl SoakMember {
             .wait()
             .ok()
             .context("the server does not end")?;
-        // A member recovers from this one (docs/guides/cluster.md); the clients judge how well.
+        // A member recovers from this panic (docs/guides/cluster.md); the clients check the
+        // recovery.
         let is_known = |line: &&str| {
-            // The task that leaves the cluster tells of it once more, without the place.
+            // The task that leaves the cluster logs it again, without the source location.
             let is_theirs =
                 line.contains("memberlist-core-0.8.5") || line.contains(r#""msg":"leave""#);
             is_theirs && line.contains("index out of bounds")
@@ -122,7 +119,7 @@ impl SoakMember {
         Ok(())
     }
 
-    /// Writes its log to a file that stays.
+    /// Saves the log to a persistent temporary file and returns its path.
     pub(super) fn save_log(&self) -> anyhow::Result<PathBuf> {
         let (mut file, path) =
             NamedTempFile::with_prefix(format!("soak-member{}-", self.number))?.keep()?;
@@ -130,33 +127,33 @@ impl SoakMember {
         Ok(path)
     }
 
-    /// All that it wrote.
+    /// Returns the output of all of this member's processes.
     fn log(&self) -> String {
         [&self.past[..], &self.process.lines()].concat().join("\n")
     }
 }
 
-/// The program under test.
+/// Returns the path of the binary under test.
 pub(super) fn binary() -> PathBuf {
     env::var_os(CHOSEN_BINARY).map_or_else(|| BINARY.into(), PathBuf::from)
 }
 
-/// Where a member answers plain DNS.
+/// Returns a member's address for plain DNS.
 pub(super) fn addr(number: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 5300 + number))
 }
 
-/// The port of a member's pages and endpoints.
+/// Returns the port of a member's console and admin endpoints.
 pub(super) fn admin(number: u16) -> u16 {
     8080 + number
 }
 
-/// The address that a version of the files gives.
+/// Returns the address that `version` of the edited files contains.
 pub(super) fn edited_address(version: u32) -> String {
     format!("203.0.113.{}", version % 256)
 }
 
-/// A version of a zone file.
+/// Returns `version` of the zone file.
 pub(super) fn zone(version: u32) -> String {
     format!(
         "$TTL 60\n@ SOA ns admin {version} 10 10 86400 60\n@ NS ns\nns A 192.0.2.53\nwww A {}\n",
@@ -164,7 +161,7 @@ pub(super) fn zone(version: u32) -> String {
     )
 }
 
-/// A version of the files that are edited.
+/// Returns the names and contents of `version` of the edited files.
 fn files(version: u32) -> [(&'static str, String); 3] {
     let hosts = format!(
         "192.0.2.1 nas.example nas.example.org nas.plain.example\n{} edited.example.org\n",

@@ -1,4 +1,4 @@
-//! The servers that the members talk to.
+//! The external servers that the members use.
 
 use std::net::SocketAddr;
 
@@ -15,39 +15,36 @@ use crate::pools::service::FakeHttpService;
 use crate::publish;
 use crate::publish::mock::MockProviders;
 
-/// The secondaries of `example.org`: the port of each, and the member that is its primary.
+/// The secondaries of `example.org`, each with its port and the number of its primary member.
 const SECONDARIES: [(PeerKind, u16, u16); 3] = [
     (PeerKind::Bind, 5501, 1),
     (PeerKind::Nsd, 5502, 1),
     (PeerKind::Knot, 5503, 2),
 ];
 
-/// The servers that are there before the members start.
+/// The external servers that start before the members: upstreams, a primary, DNS providers, pool
+/// targets and Kubernetes.
 pub(super) struct ExternalServices {
-    /// The upstreams, dnsmasq.
+    /// Two dnsmasq upstreams.
     pub(super) upstreams: [TestProcess; 2],
     /// The primary of `copied.example`.
     pub(super) primary: TransferPeer,
-    /// The server that takes dynamic updates.
+    /// The server that receives dynamic updates.
     pub(super) updated: publish::peer::UpdateServer,
-    /// The providers that speak HTTP.
+    /// The mock of the HTTP providers.
     pub(super) providers: MockProviders,
     /// The targets of the pool.
     pub(super) targets: [FakeHttpService; 2],
-    /// The Kubernetes API server.
     pub(super) kubernetes: FakeKubernetes,
-    /// Leads to it.
+    /// The kubeconfig for `kubernetes`.
     kubeconfig: NamedTempFile,
-    /// Tells the public address.
+    /// The HTTP service that reports the public address.
     _echo: FakeHttpService,
-    /// Signs `example.org`.
+    /// The DNSSEC key for `example.org`.
     key: DnssecKeyFiles,
 }
 
-// === impl Neighbors ===
-
 impl ExternalServices {
-    /// Starts them.
     pub(super) fn start() -> anyhow::Result<Self> {
         let providers = MockProviders::start()?.context("no providers")?;
         providers.control("webhook", "set fault hang")?;
@@ -72,7 +69,7 @@ impl ExternalServices {
         })
     }
 
-    /// What the Corefile of a member has to know of them.
+    /// Returns the environment variables with which a member's Corefile refers to these servers.
     pub(super) fn variables(&self, number: u16) -> CorefileVariables {
         let own = SECONDARIES
             .iter()
@@ -96,7 +93,7 @@ impl ExternalServices {
     }
 }
 
-/// Starts the secondaries; each comes with the address of its primary.
+/// Starts the secondaries and returns each with the address of its primary.
 pub(super) fn secondaries() -> anyhow::Result<Vec<(TransferPeer, SocketAddr)>> {
     let start = |(kind, port, number): (PeerKind, u16, u16)| {
         let primary = member::addr(number);
@@ -108,7 +105,7 @@ pub(super) fn secondaries() -> anyhow::Result<Vec<(TransferPeer, SocketAddr)>> {
     SECONDARIES.into_iter().map(start).collect()
 }
 
-/// Starts a dnsmasq that has one address for every name.
+/// Starts a dnsmasq that answers every name with `FORWARDED`.
 fn upstream(port: u16) -> anyhow::Result<TestProcess> {
     let arguments = format!(
         "--keep-in-foreground --log-facility=- --pid-file= --conf-file=/dev/null --no-resolv --no-hosts \

@@ -1,4 +1,4 @@
-//! What a member takes of the machine.
+//! Resource usage of a member, and the limits that it must stay within.
 
 use std::time::Duration;
 use std::{env, fmt, fs};
@@ -8,40 +8,35 @@ use portolan_testkit::process::TestProcess;
 
 use super::member::CHOSEN_BINARY;
 
-/// The limit of memory, 50 MB, in KiB.
+/// The memory limit of 50 MB, in KiB.
 const MEMORY_LIMIT_KIB: u64 = 50_000_000 / 1024;
 
-/// The number of samples, about twenty minutes, from which on memory has to level off.
+/// The number of samples (about twenty minutes) from which memory use must level off.
 const LONG_RUN: usize = 12;
 
-/// Descriptors that may be in use at any moment: connections to upstreams, targets and providers.
+/// The margin for descriptors in temporary use: connections to upstreams, targets and providers.
 const BUSY_DESCRIPTORS: usize = 8;
 
-/// Threads that the runtime may keep for reading files, after many were read at once.
+/// The margin for threads that the runtime keeps after reading many files at once.
 const SPARE_THREADS: usize = 12;
 
-/// One sample.
+/// A sample of a process's memory, threads, descriptors, files and CPU time.
 pub(super) struct ResourceUsage {
     /// Resident memory in KiB.
     resident: u64,
-    /// The part of it that is no code.
+    /// Anonymous resident memory in KiB, which excludes code.
     anonymous: u64,
-    /// The most that was resident so far.
+    /// Peak resident memory in KiB.
     peak: u64,
-    /// Threads.
     threads: usize,
-    /// Open descriptors.
     descriptors: usize,
-    /// Files in its directory and its store.
+    /// The number of files in the working directory and the zone store.
     files: usize,
-    /// Processor time so far.
+    /// The CPU time used so far.
     processor: Duration,
 }
 
-// === impl Usage ===
-
 impl ResourceUsage {
-    /// Takes a sample.
     pub(super) fn sample(process: &TestProcess) -> anyhow::Result<Self> {
         let count = |path: &str| fs::read_dir(process.directory().join(path)).map(Iterator::count);
         Ok(Self {
@@ -55,7 +50,7 @@ impl ResourceUsage {
         })
     }
 
-    /// Fails if there are more threads, descriptors or files than at first, beyond the margins.
+    /// Fails if there are more threads, descriptors or files than in `first`, beyond the margins.
     pub(super) fn ensure_no_leaks(&self, first: &Self) -> anyhow::Result<()> {
         ensure!(
             self.threads <= first.threads + SPARE_THREADS
@@ -83,9 +78,10 @@ impl fmt::Display for ResourceUsage {
     }
 }
 
-/// Fails if memory passed the limit, or the last quarter of a long run took 5 % more than the third.
+/// Fails if memory use exceeded the limit, or if in a long run the last quarter used over 5% more
+/// than the third.
 pub(super) fn check_memory(samples: &[ResourceUsage]) -> anyhow::Result<()> {
-    // The code of a build for tests is several times as long, and does not count.
+    // The code of a test build is several times larger, so it is excluded.
     let counts_code = env::var_os(CHOSEN_BINARY).is_some();
     for sample in samples {
         let memory = if counts_code {

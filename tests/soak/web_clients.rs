@@ -1,4 +1,4 @@
-//! Clients that do not speak plain DNS: encrypted ones, and the requests of a browser.
+//! Soak test clients other than plain DNS: encrypted DNS, and a browser's requests.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use super::member::admin;
 use crate::dns::dnssec::keys::run;
 use crate::observe::http::get;
 
-/// Asks a member over TLS, QUIC and HTTPS.
+/// Queries a member over TLS, QUIC and HTTPS.
 pub(super) fn query_encrypted(member: u16) -> anyhow::Result<()> {
     for (transport, port) in [("tls", 853), ("quic", 853), ("https", 443)] {
         let arguments = format!(
@@ -25,7 +25,7 @@ pub(super) fn query_encrypted(member: u16) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fetches a member's page, the lists that it shows, and the metrics.
+/// Fetches a member's console page, its API lists and its metrics.
 pub(super) fn read_pages(member: u16) -> anyhow::Result<()> {
     for (path, expected) in [
         ("/", "Portolan"),
@@ -45,7 +45,7 @@ pub(super) fn read_pages(member: u16) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Follows the events of the first member as an open page does, until the run is over.
+/// Follows the first member's event stream, as an open console page does, until the run is over.
 pub(super) fn keep_page_open(clients: &SoakClients) {
     while !clients.is_over() {
         clients.record("open page", follow_events(clients));
@@ -53,7 +53,7 @@ pub(super) fn keep_page_open(clients: &SoakClients) {
     }
 }
 
-/// Reads one stream of events, which must not fall silent.
+/// Reads one event stream, and fails if it stalls or has no status event.
 fn follow_events(clients: &SoakClients) -> anyhow::Result<()> {
     let mut stream = TcpStream::connect(("127.0.0.1", admin(1)))?;
     stream.set_read_timeout(Some(TEST_TIMEOUT))?;

@@ -1,4 +1,4 @@
-//! The servers of others.
+//! The third-party servers that Portolan is compared with.
 
 use portolan_testkit::process;
 
@@ -11,7 +11,7 @@ use crate::encrypted::EncryptedTransport;
 use crate::names::NameSet;
 use crate::names::ZONE;
 
-/// dnsmasq: a hosts file, or a forwarder with a cache.
+/// Starts dnsmasq with a hosts file or as a caching forwarder.
 pub(crate) fn dnsmasq(
     role: ServerRole<'_>,
     placement: ServerPlacement,
@@ -43,7 +43,7 @@ pub(crate) fn dnsmasq(
     .start_if_installed(placement)
 }
 
-/// Knot: an authoritative server. It moves to the first core by itself.
+/// Starts Knot as an authoritative server. It pins itself to the first core.
 pub(crate) fn knot(
     names: &NameSet,
     placement: ServerPlacement,
@@ -67,9 +67,8 @@ pub(crate) fn knot(
     .start_if_installed(placement)
 }
 
-/// NSD: an authoritative server. Debian's default limits the rate to 200 a
-/// second, so that it has to be told not to; by itself it names the servers of
-/// the zone in each response.
+/// Starts NSD as an authoritative server. Debian's default rate limit of 200 per second is
+/// disabled, and so are the NS records that it adds to each response.
 pub(crate) fn nsd(
     names: &NameSet,
     placement: ServerPlacement,
@@ -94,7 +93,7 @@ pub(crate) fn nsd(
     .start_if_installed(placement)
 }
 
-/// unbound: local data, or a forwarder with a cache.
+/// Starts Unbound with local data or as a caching forwarder.
 pub(crate) fn unbound(
     role: ServerRole<'_>,
     placement: ServerPlacement,
@@ -140,7 +139,7 @@ pub(crate) fn unbound(
     .start_if_installed(placement)
 }
 
-/// BIND: an authoritative server, or a forwarder with a cache.
+/// Starts BIND as an authoritative server or as a caching forwarder.
 pub(crate) fn named(
     role: ServerRole<'_>,
     names: &NameSet,
@@ -153,7 +152,7 @@ pub(crate) fn named(
             "  recursion no;\n".to_owned(),
             format!("zone \"{ZONE}\" {{ type primary; file \"zone.txt\"; }};\n"),
         ),
-        // It cannot be told to keep nothing.
+        // BIND's cache cannot be disabled.
         ServerRole::Forwarder(upstream, _) => (
             format!(
                 "  recursion yes;\n  forward only;\n  dnssec-validation no;\n  \
@@ -183,7 +182,7 @@ pub(crate) fn named(
     .start_if_installed(placement)
 }
 
-/// dnsdist: a load balancer with a cache.
+/// Starts dnsdist as a caching load balancer. Returns `None` for other roles.
 pub(crate) fn dnsdist(
     role: ServerRole<'_>,
     placement: ServerPlacement,
@@ -205,7 +204,7 @@ pub(crate) fn dnsdist(
             format!("addDOHLocal('{other}', 'cert.pem', 'key.pem')\n")
         }
     };
-    // It would ask its makers whether its version is safe.
+    // Disable the security poll, which would contact PowerDNS's servers.
     let configuration = format!(
         "setSecurityPollSuffix(\"\")\nsetLocal(\"{ip}:{port}\")\nsetMaxUDPOutstanding(65535)\n\
          newServer{{address=\"127.0.0.1:{upstream}\", sockets=8, healthCheckMode=\"up\"}}\n{cache}{tls}"
@@ -220,7 +219,7 @@ pub(crate) fn dnsdist(
     .start_if_installed(placement)
 }
 
-/// The recursor of `PowerDNS`, as a forwarder with a cache.
+/// Starts the `PowerDNS` Recursor as a caching forwarder. Returns `None` for other roles.
 pub(crate) fn recursor(
     role: ServerRole<'_>,
     placement: ServerPlacement,
@@ -249,8 +248,8 @@ pub(crate) fn recursor(
     .start_if_installed(placement)
 }
 
-/// The CoreDNS that `PORTOLAN_BENCH_COREDNS` names: with what the role needs
-/// only, or with plugins that it usually has.
+/// Starts the CoreDNS binary that `PORTOLAN_BENCH_COREDNS` names, with only the necessary plugins
+/// or, if `is_usual`, with the typical ones.
 pub(crate) fn coredns(
     role: ServerRole<'_>,
     placement: ServerPlacement,
@@ -299,29 +298,21 @@ pub(crate) fn coredns(
     .map(Some)
 }
 
-/// Name of `CoreDNS`.
 pub(crate) const COREDNS: &str = "coredns";
 
-/// The same with the plugins that it usually has.
+/// The report name of CoreDNS with its typical plugins.
 pub(crate) const USUAL_COREDNS: &str = "coredns, prometheus errors cache";
 
-/// Name of Knot.
 pub(crate) const KNOT: &str = "knot";
 
-/// Name of NSD.
 pub(crate) const NSD: &str = "nsd";
 
-/// Name of unbound.
 pub(crate) const UNBOUND: &str = "unbound";
 
-/// Name of dnsdist.
 pub(crate) const DNSDIST: &str = "dnsdist";
 
-/// Name of dnsmasq.
 pub(crate) const DNSMASQ: &str = "dnsmasq";
 
-/// Name of BIND.
 pub(crate) const NAMED: &str = "named";
 
-/// Name of the recursor of `PowerDNS`.
 pub(crate) const RECURSOR: &str = "recursor";

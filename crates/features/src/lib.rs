@@ -1,5 +1,5 @@
-//! Nothing but dependencies with features.
+//! A workspace-hack crate that contains only dependencies and their features.
 //!
-//! Cargo compiles a dependency anew for each set of its features, and the features depend
-//! on which of our crates are built together. All tests depend on this crate, so that
-//! those of one crate and those of all use the same dependencies.
+//! Cargo recompiles a dependency for each set of features, and the set depends on which of our
+//! crates are built together. All tests depend on this crate, so that testing one crate and testing
+//! the workspace share the same builds.

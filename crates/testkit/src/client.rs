@@ -1,9 +1,9 @@
 //! A small blocking DNS client.
 //!
-//! It asks servers on loopback addresses, one query at a time ([`Client`]),
-//! many on one TCP connection ([`Connection`]) or many a second over UDP
-//! ([`Load`]). Responses are read by hickory-proto, not by the codec under
-//! test. It does not retry: a lost datagram is what a test wants to see.
+//! It queries servers on loopback addresses: one query at a time ([`DnsClient`]), many on one TCP
+//! connection ([`DnsTcpConnection`]), or many per second over UDP ([`LoadGenerator`]). Responses
+//! are decoded by hickory-proto, not by the codec under test. It never retries, because tests need
+//! to see lost datagrams.
 
 mod load;
 mod query;
@@ -34,34 +34,27 @@ pub use query::Query;
 pub use stream::DnsTcpConnection;
 pub use stream::stream_from;
 
-/// How long a response is waited for unless a test says otherwise: what a
-/// stub resolver waits.
+/// The default response timeout, which matches that of a stub resolver.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Asks one server, each query from a port of its own.
+/// A blocking DNS client for one server. Each query is sent from a new port.
 #[derive(Clone, Copy, Debug)]
 pub struct DnsClient {
-    /// Server to ask.
     server: SocketAddr,
-    /// How to ask it.
     transport: Transport,
-    /// How long to wait for a response.
     timeout: Duration,
 }
 
-/// How queries travel.
+/// The protocol over which the test client sends queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Transport {
-    /// One datagram each way.
     Udp,
-    /// One connection each query.
+    /// A new connection for each query.
     Tcp,
 }
 
-// === impl Client ===
-
 impl DnsClient {
-    /// Will ask over UDP.
+    /// Creates a client that queries over UDP.
     pub fn udp(server: SocketAddr) -> Self {
         Self {
             server,
@@ -70,7 +63,7 @@ impl DnsClient {
         }
     }
 
-    /// Will ask over TCP, one connection each query.
+    /// Creates a client that queries over TCP, with a new connection for each query.
     pub fn tcp(server: SocketAddr) -> Self {
         Self {
             transport: Transport::Tcp,
@@ -78,27 +71,25 @@ impl DnsClient {
         }
     }
 
-    /// Waits this long for a response.
+    /// Sets the response timeout.
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
-    /// Asks for a name and type, RD set and without EDNS, as a stub resolver
-    /// does.
+    /// Queries a name and type like a stub resolver: with RD set and without EDNS.
     ///
     /// # Errors
     ///
-    /// See [`Self::ask`].
+    /// See [`Self::send_query`].
     pub fn query(&self, name: &str, qtype: RecordType) -> anyhow::Result<Message> {
         self.send_query(&Query::new(name, qtype))
     }
 
-    /// Asks a query.
+    /// Sends a query and returns the decoded response.
     ///
     /// # Errors
     ///
-    /// No response in time, or one that hickory cannot read, or that does not
-    /// belong to the query.
+    /// Fails on a timeout, or if the response cannot be decoded or does not match the query.
     pub fn send_query(&self, query: &Query) -> anyhow::Result<Message> {
         let sent = query.encode()?;
         let octets = self
@@ -113,13 +104,13 @@ impl DnsClient {
         Ok(response)
     }
 
-    /// Sends octets as a message and gives the octets of the first one that
-    /// comes back; `None` if none comes in time, or the connection is closed.
+    /// Sends raw bytes as a message and returns the first message received. Returns `None` on a
+    /// timeout or if the connection is closed.
     ///
     /// # Errors
     ///
-    /// The server is not on a loopback address, or sockets fail. A port that
-    /// nobody listens at is an error where the system says so.
+    /// Fails if the server is not on a loopback address or a socket operation fails, including when
+    /// the system reports that the port is closed.
     pub fn exchange(&self, message: &[u8]) -> anyhow::Result<Option<Vec<u8>>> {
         match self.transport {
             Transport::Udp => {
@@ -135,18 +126,17 @@ impl DnsClient {
         }
     }
 
-    /// Opens a TCP connection to the server, whatever the transport of single
-    /// queries.
+    /// Opens a TCP connection to the server, regardless of the client's transport.
     ///
     /// # Errors
     ///
-    /// The server is not on a loopback address, or does not accept in time.
+    /// Fails if the server is not on a loopback address or does not accept in time.
     pub fn connect(&self) -> anyhow::Result<DnsTcpConnection> {
         DnsTcpConnection::open(self.server, self.timeout)
     }
 }
 
-/// A UDP socket on a port of its own that talks to `server` alone.
+/// Creates a UDP socket on an ephemeral port, connected to `server`.
 fn connected_udp_socket(server: SocketAddr) -> anyhow::Result<UdpSocket> {
     ensure_loopback(server)?;
     let any_port = SocketAddr::new(server.ip(), 0);
@@ -157,9 +147,9 @@ fn connected_udp_socket(server: SocketAddr) -> anyhow::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// The next datagram, unless `timeout` passes before.
+/// Receives the next datagram, or returns `None` after `timeout`.
 fn receive_datagram(socket: &UdpSocket, timeout: Duration) -> anyhow::Result<Option<Vec<u8>>> {
-    // Zero would mean for ever.
+    // A zero timeout is not allowed.
     socket.set_read_timeout(Some(timeout.max(Duration::from_millis(1))))?;
     let mut buffer = vec![0; 65_536];
     match socket.recv(&mut buffer) {
@@ -172,7 +162,7 @@ fn receive_datagram(socket: &UdpSocket, timeout: Duration) -> anyhow::Result<Opt
     }
 }
 
-/// Reads a response by hickory.
+/// Decodes a response with hickory-proto.
 fn decode(octets: &[u8]) -> anyhow::Result<Message> {
     let response = Message::from_vec(octets)
         .with_context(|| format!("response that cannot be read: {octets:02x?}"))?;
@@ -182,7 +172,7 @@ fn decode(octets: &[u8]) -> anyhow::Result<Message> {
     Ok(response)
 }
 
-/// Tests stay on the machine.
+/// Rejects non-loopback addresses, so that test traffic never leaves the machine.
 fn ensure_loopback(server: SocketAddr) -> anyhow::Result<()> {
     ensure!(
         server.ip().is_loopback(),
@@ -191,7 +181,6 @@ fn ensure_loopback(server: SocketAddr) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether waiting ended before anything came.
 fn is_timeout(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -199,7 +188,6 @@ fn is_timeout(error: &io::Error) -> bool {
     )
 }
 
-/// The time.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 fn now() -> Instant {
     Instant::now()

@@ -1,10 +1,9 @@
-//! Several servers that share names, each with a Docker Engine of its own.
+//! Test clusters: several servers that share names, each with its own fake Docker Engine.
 //!
-//! A [`Node`] is one process under test and a fake engine, whose containers
-//! the test starts and stops. A [`Cluster`] is several of them, on loopback
-//! addresses or on hosts of a [`crate::netns::Network`]. Who ought to answer
-//! what follows from the containers: [`Cluster::truth`]. Whether they do is
-//! asked over DNS, never of the servers' own counters.
+//! A [`TestNode`] is one process under test plus a fake engine whose containers the test starts and
+//! stops. A [`TestCluster`] is several nodes, on loopback addresses or on the hosts of a
+//! [`crate::netns::VirtualNetwork`]. The expected answers are derived from the containers: see
+//! [`TestCluster::expected`]. They are verified over DNS, never through the servers' own counters.
 
 mod admin;
 mod bounds;

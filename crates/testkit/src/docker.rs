@@ -1,9 +1,9 @@
 //! A fake Docker Engine on a Unix socket.
 //!
-//! It keeps containers, emits the events that a real engine emits for what is
-//! done to them, and does on command what real engines do now and then: fail,
-//! dawdle, go away, cut a stream in the middle of a line. It speaks just
-//! enough HTTP/1.1, one request a connection, and records every request.
+//! It stores containers, emits the events that a real engine would emit for each operation, and
+//! simulates faults on request: errors, delays, outages, and streams cut in the middle of a line.
+//! It implements a minimal subset of HTTP/1.1, with one request per connection, and records every
+//! request.
 
 use std::collections::BTreeMap;
 use std::collections::HashMap;
@@ -31,108 +31,100 @@ mod swarm;
 
 pub use swarm::FakeService;
 
-/// How many events an engine keeps for late subscribers, as the real one does.
+/// The number of past events kept for late subscribers, as in the real engine.
 const MAX_PAST_EVENTS: usize = 256;
 
 /// A fake Docker Engine.
 #[derive(Debug)]
 pub struct FakeDocker {
-    /// Where it listens.
     path: PathBuf,
-    /// What connections share.
     shared: Arc<FakeDockerShared>,
-    /// The engine's process, as it were.
+    /// The accept task, or `None` while the engine is stopped.
     server: Option<JoinSet<()>>,
 }
 
 /// A container of the fake engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FakeContainer {
-    /// Its id.
+    /// The container ID.
     pub id: String,
-    /// Its name.
+    /// The container name, without the leading slash.
     pub name: String,
-    /// Its image.
+    /// The image name.
     pub image: String,
-    /// Its labels.
+    /// The container's labels.
     pub labels: BTreeMap<String, String>,
-    /// Its state, in Docker's words.
+    /// The state as Docker reports it, such as `running` or `exited`.
     pub state: String,
-    /// Its health, in Docker's words; none without a health check.
+    /// The health status as Docker reports it, or `None` without a health check.
     pub health: Option<String>,
-    /// Its variables, each as `NAME=VALUE`.
+    /// The environment variables, each as `NAME=VALUE`.
     pub env: Vec<String>,
-    /// The network that it is in, and its address there.
+    /// The name of the container's network and its address in that network.
     pub network: Option<(String, String)>,
-    /// The container whose network it shares instead.
+    /// The ID or name of another container whose network stack this one shares.
     pub network_host: Option<String>,
 }
 
-/// A request that the engine received.
+/// An HTTP request received by the fake Docker Engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineRequest {
-    /// Its method.
+    /// The HTTP method.
     pub method: String,
-    /// Its path and query.
+    /// The path and query string.
     pub target: String,
 }
 
-/// A thing to do in the middle of a request.
+/// A callback that runs in the middle of a request to the fake engine.
 type RequestHook = Box<dyn FnOnce(&EngineControl) + Send>;
 
-/// Does things to the engine's containers; clones control the same engine.
+/// A handle for changing the fake engine's containers and injecting faults. Clones control the same
+/// engine.
 #[derive(Clone, Debug)]
 pub struct EngineControl {
-    /// What connections share.
     shared: Arc<FakeDockerShared>,
 }
 
-/// What connections share.
+/// The state shared between the fake Docker Engine, its connections and its control handles.
 #[derive(Debug)]
 struct FakeDockerShared {
-    /// Everything that changes.
     state: Mutex<FakeDockerState>,
-    /// Event lines, and raw octets in between them.
+    /// The channel that feeds all event streams.
     events: broadcast::Sender<EventStreamItem>,
-    /// How many event streams are open.
+    /// The number of open event streams.
     subscribers: watch::Sender<usize>,
 }
 
-/// Everything that changes.
+/// The containers, event history and injected faults of the fake Docker Engine.
 #[derive(Default)]
 struct FakeDockerState {
-    /// Containers by id.
     containers: BTreeMap<String, FakeContainer>,
-    /// The swarm that it manages.
     swarm: swarm::FakeSwarm,
-    /// Past events, with the time of each in nanoseconds.
+    /// Past events, each with its Unix time in nanoseconds.
     past: Vec<(u128, String)>,
-    /// Requests so far.
     requests: Vec<EngineRequest>,
-    /// Status of the next answers to a kind of request.
+    /// The error statuses for the next responses, by kind of request.
     failures: HashMap<&'static str, Vec<u16>>,
-    /// How long the answer to a list takes, after the containers were read.
+    /// The delay between reading the container list and sending it.
     list_delay: Duration,
-    /// How long after its answer began an event stream is subscribed.
+    /// The delay between sending the headers of an event stream and subscribing it.
     subscribe_delay: Duration,
-    /// Whether events leave labels out, as Podman's do.
+    /// Whether events omit container labels, as Podman's do.
     omits_labels: bool,
-    /// What to do once the next list has been read, before it is sent.
+    /// A callback that runs after the next container list is read and before it is sent.
     after_list: Option<RequestHook>,
-    /// The paths that a proxy in front of the engine lets pass; none for all.
+    /// A filter for the paths that a simulated socket proxy allows, or `None` to allow all.
     path_filter: Option<fn(&str) -> bool>,
 }
 
-/// What goes to event streams.
+/// A message to the open event streams of the fake engine.
 #[derive(Clone, Debug)]
 enum EventStreamItem {
-    /// An event, as a line.
+    /// One event as a line of JSON.
     Line(String),
-    /// Octets, after which the stream is cut.
+    /// Final bytes, after which the stream is closed.
     Cut(Vec<u8>),
 }
-
-// === impl FakeDocker ===
 
 impl FakeDocker {
     /// Starts an engine that listens on `path`.
@@ -155,28 +147,28 @@ impl FakeDocker {
         Ok(docker)
     }
 
-    /// Where it listens.
+    /// Returns the path of the engine's socket.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Does things to its containers.
+    /// Returns a handle for changing the engine's containers.
     pub fn control(&self) -> EngineControl {
         EngineControl {
             shared: Arc::clone(&self.shared),
         }
     }
 
-    /// Ends the engine: connections break, the socket is removed. Containers
-    /// stay as they are, as under live restore.
+    /// Stops the engine: closes all connections and removes the socket. Containers keep their
+    /// state, as with live restore.
     pub fn stop(&mut self) {
         self.kill();
-        // It may be gone already.
+        // The socket may not exist.
         let _ = std::fs::remove_file(&self.path);
     }
 
-    /// Ends the engine by force: connections break, the socket file stays and
-    /// refuses connections.
+    /// Simulates a crash: closes all connections but leaves the socket file, which then refuses
+    /// connections.
     pub fn kill(&mut self) {
         self.server = None;
         self.shared.subscribers.send_replace(0);
@@ -219,7 +211,7 @@ impl FakeDocker {
         let _ = subscribers.wait_for(|open| *open == count).await;
     }
 
-    /// The requests so far.
+    /// Returns the requests received so far.
     pub fn requests(&self) -> Vec<EngineRequest> {
         self.shared.state().requests.clone()
     }
@@ -231,10 +223,8 @@ impl Drop for FakeDocker {
     }
 }
 
-// === impl FakeContainer ===
-
 impl FakeContainer {
-    /// A container that runs, has no health check and one label.
+    /// Creates a running container with one label and no health check.
     pub fn new(id: &str, label: &str, value: &str) -> Self {
         Self {
             id: id.to_owned(),
@@ -249,35 +239,35 @@ impl FakeContainer {
         }
     }
 
-    /// With one more label.
+    /// Adds a label.
     #[must_use]
     pub fn with(mut self, label: &str, value: &str) -> Self {
         self.labels.insert(label.to_owned(), value.to_owned());
         self
     }
 
-    /// With one more variable, `NAME=VALUE`.
+    /// Adds an environment variable, given as `NAME=VALUE`.
     #[must_use]
     pub fn with_variable(mut self, variable: &str) -> Self {
         self.env.push(variable.to_owned());
         self
     }
 
-    /// In a network, with an address there.
+    /// Attaches the container to a network with this address.
     #[must_use]
     pub fn in_network(mut self, network: &str, address: &str) -> Self {
         self.network = Some((network.to_owned(), address.to_owned()));
         self
     }
 
-    /// In the network of another container, which is given by its ID or its name.
+    /// Makes the container share the network stack of another one, given by ID or name.
     #[must_use]
     pub fn in_network_of(mut self, id: &str) -> Self {
         self.network_host = Some(id.to_owned());
         self
     }
 
-    /// The networks that it is in, as the engine shows them.
+    /// Returns the container's `NetworkSettingsJson` as JSON.
     fn networks(&self) -> Value {
         let networks = self.network.iter();
         let networks =
@@ -286,22 +276,20 @@ impl FakeContainer {
         json!({ "Networks": networks })
     }
 
-    /// How its network was asked for, as the engine shows it.
+    /// Returns the container's `HostConfig` as JSON.
     fn host_config(&self) -> Value {
         let host = self.network_host.as_ref();
         let mode = host.map_or_else(|| "default".to_owned(), |id| format!("container:{id}"));
         json!({ "NetworkMode": mode })
     }
 
-    /// With a health check, of which the first result is awaited.
+    /// Adds a health check in the state `starting`.
     #[must_use]
     pub fn with_health_check(mut self) -> Self {
         self.health = Some("starting".to_owned());
         self
     }
 }
-
-// === impl EngineControl ===
 
 impl EngineControl {
     /// Adds a container, or replaces it, without an event.
@@ -338,8 +326,8 @@ impl EngineControl {
         self.emit(id, "stop");
     }
 
-    /// Ends the process of a container that is to be started again: the engine
-    /// waits before it does so.
+    /// Simulates a crash of a container with a restart policy, which leaves it in the state
+    /// `restarting`.
     pub fn fail(&self, id: &str) {
         self.set_state(id, "restarting");
         self.emit(id, "die");
@@ -360,19 +348,19 @@ impl EngineControl {
         self.forget(id);
     }
 
-    /// Freezes a container.
+    /// Pauses a container.
     pub fn pause(&self, id: &str) {
         self.set_state(id, "paused");
         self.emit(id, "pause");
     }
 
-    /// Lets a frozen container go on.
+    /// Unpauses a container.
     pub fn unpause(&self, id: &str) {
         self.set_state(id, "running");
         self.emit(id, "unpause");
     }
 
-    /// Gives a container another name.
+    /// Renames a container.
     pub fn rename(&self, id: &str, name: &str) {
         if let Some(container) = self.shared.state().containers.get_mut(id) {
             name.clone_into(&mut container.name);
@@ -389,7 +377,7 @@ impl EngineControl {
         self.emit_network(id, "connect");
     }
 
-    /// Gives the health check of a container a result.
+    /// Sets a container's health status and emits the event.
     pub fn set_health(&self, id: &str, health: &str) {
         if let Some(container) = self.shared.state().containers.get_mut(id) {
             container.health = Some(health.to_owned());
@@ -408,7 +396,7 @@ impl EngineControl {
         self.send(&mut state, time, line);
     }
 
-    /// Adds a service, or replaces it, without an event: as when its tasks change.
+    /// Adds or replaces a service without an event, as happens when its tasks change.
     pub fn put_service(&self, service: FakeService) {
         self.shared
             .state()
@@ -429,7 +417,8 @@ impl EngineControl {
         self.emit_swarm("service", "remove");
     }
 
-    /// Answers requests about the swarm with this status and message, or as a manager again.
+    /// Makes swarm requests fail with this status and message, or succeed again if `refusal` is
+    /// `None`.
     pub fn refuse_swarm(&self, refusal: Option<(u16, &'static str)>) {
         self.shared.state().swarm.refusal = refusal;
         self.emit_swarm("node", "update");
@@ -459,17 +448,17 @@ impl EngineControl {
         self.send(&mut state, time, format!("{event}\n"));
     }
 
-    /// Sends an event to those who follow, and keeps it for those who come late.
+    /// Sends an event to current subscribers and stores it for later ones.
     fn send(&self, state: &mut FakeDockerState, time: u128, line: String) {
         state.past.push((time, line.clone()));
         let excess = state.past.len().saturating_sub(MAX_PAST_EVENTS);
         state.past.drain(..excess);
-        // There may be no subscriber. Sent under the lock, so that nobody
-        // subscribes between the past and the present.
+        // There may be no subscriber. Sending under the lock ensures that a new subscriber neither
+        // misses the event nor gets it twice.
         let _ = self.shared.events.send(EventStreamItem::Line(line));
     }
 
-    /// Writes octets to all event streams and cuts them.
+    /// Writes `final_text` to all event streams and closes them.
     pub fn cut_events(&self, final_text: &str) {
         let _ = self
             .shared
@@ -477,7 +466,7 @@ impl EngineControl {
             .send(EventStreamItem::Cut(final_text.as_bytes().to_vec()));
     }
 
-    /// Lets the next `count` lists fail.
+    /// Makes the next `count` list requests fail with status 500.
     pub fn fail_lists(&self, count: usize) {
         self.shared
             .state()
@@ -485,7 +474,7 @@ impl EngineControl {
             .insert("list", vec![500; count]);
     }
 
-    /// Lets the next `count` inspections fail.
+    /// Makes the next `count` inspect requests fail with status 500.
     pub fn fail_inspections(&self, count: usize) {
         self.shared
             .state()
@@ -493,32 +482,31 @@ impl EngineControl {
             .insert("inspect", vec![500; count]);
     }
 
-    /// Lets lists take long, from when the containers were read.
+    /// Delays list responses after the containers have been read, so that they can be out of date.
     pub fn delay_lists(&self, delay: Duration) {
         self.shared.state().list_delay = delay;
     }
 
-    /// Lets event streams be subscribed some time after their answer began.
+    /// Delays the subscription of event streams after their headers are sent.
     pub fn delay_subscriptions(&self, delay: Duration) {
         self.shared.state().subscribe_delay = delay;
     }
 
-    /// Puts a proxy in front of the engine that refuses other paths than these.
+    /// Simulates a socket proxy that responds with 403 unless `paths` accepts the request path.
     pub fn restrict_paths(&self, paths: fn(&str) -> bool) {
         self.shared.state().path_filter = Some(paths);
     }
 
-    /// Leaves labels out of events.
+    /// Omits container labels from events, as Podman does.
     pub fn omit_labels(&self) {
         self.shared.state().omits_labels = true;
     }
 
-    /// Does something once the next list has been read, before it is sent.
+    /// Runs `hook` after the next container list is read and before it is sent.
     pub fn after_list(&self, hook: impl FnOnce(&Self) + Send + 'static) {
         self.shared.state().after_list = Some(Box::new(hook));
     }
 
-    /// Puts a container in a state.
     fn set_state(&self, id: &str, value: &str) {
         if let Some(container) = self.shared.state().containers.get_mut(id) {
             value.clone_into(&mut container.state);
@@ -526,25 +514,20 @@ impl EngineControl {
     }
 }
 
-// === impl Shared ===
-
 impl FakeDockerShared {
-    /// Everything that changes.
     fn state(&self) -> MutexGuard<'_, FakeDockerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl State ===
-
 impl FakeDockerState {
-    /// Status that the next answer to a kind of request shall have.
+    /// Takes the next injected error status for a kind of request.
     fn next_failure(&mut self, kind: &str) -> Option<u16> {
         self.failures.get_mut(kind)?.pop()
     }
 
-    /// The containers that run, as `/containers/json` shows them, and those that have
-    /// stopped if they are asked for.
+    /// Builds the response to `/containers/json`. Exited containers are included only if
+    /// `with_stopped` is set.
     fn list(&self, with_stopped: bool) -> Value {
         let is_wanted = |c: &&FakeContainer| match c.state.as_str() {
             "running" | "paused" | "restarting" => true,
@@ -577,7 +560,8 @@ impl FakeDockerState {
             .collect()
     }
 
-    /// A container, as `/containers/{id}/json` shows it.
+    /// Builds the response to `/containers/{id}/json`, or returns `None` if there is no such
+    /// container.
     fn inspect(&self, id: &str) -> Option<Value> {
         let by_name = || self.containers.values().find(|it| it.name == id);
         let container = self.containers.get(id).or_else(by_name)?;
@@ -609,7 +593,7 @@ impl std::fmt::Debug for FakeDockerState {
     }
 }
 
-/// An event about a container, as `/events` shows it.
+/// Formats a container event as a line of `/events`.
 fn event_line(container: &FakeContainer, action: &str, omits_labels: bool, time: u128) -> String {
     let mut attributes = if omits_labels {
         BTreeMap::new()
@@ -633,7 +617,7 @@ fn event_line(container: &FakeContainer, action: &str, omits_labels: bool, time:
     format!("{event}\n")
 }
 
-/// The time, in nanoseconds since 1970.
+/// Returns the Unix time in nanoseconds.
 #[expect(clippy::disallowed_methods, reason = "an engine stamps its events")]
 fn unix_nanos() -> u128 {
     SystemTime::now()

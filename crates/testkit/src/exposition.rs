@@ -1,11 +1,10 @@
-//! Figures in the text format of Prometheus.
+//! Reads values from the Prometheus text exposition format.
 
-/// The sum of the series of a family that have all of these labels, each as
-/// the text has it: `name="value"`.
+/// Sums the series of a metric family that have all of `labels`, each written as `name="value"`.
 ///
 /// # Errors
 ///
-/// If the value of such a series is no number.
+/// Fails if the value of a matching series is not a number.
 pub fn sum(text: &str, family: &str, labels: &[&str]) -> anyhow::Result<f64> {
     let is_wanted = |series: &str| {
         let name = series.split('{').next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A Kubernetes API server that has what a test gives it, and fails on order.
+//! A fake Kubernetes API server that serves the objects a test provides and can inject faults.
 
 mod connection;
 mod discovery;
@@ -13,75 +13,70 @@ use serde_json::{Value, json};
 
 use self::discovery::KINDS;
 
-/// An API server on loopback, without TLS. It ends when it is dropped.
+/// A fake Kubernetes API server on loopback, without TLS. It stops when dropped.
 #[derive(Debug)]
 pub struct FakeKubernetes {
-    /// Where it listens.
     addr: SocketAddr,
-    /// What its connections share.
     shared: Arc<FakeKubernetesShared>,
 }
 
-/// What goes wrong with requests.
+/// A fault that the fake Kubernetes API server injects into requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApiFault {
-    /// They get this status; 429 with `Retry-After: 3`.
+    /// Respond with this status. A 429 includes `Retry-After: 3`.
     Status(u16),
-    /// Their connections are closed.
+    /// Close the connection.
     Disconnect,
-    /// Their connections stay open, and nothing comes on them ever again.
+    /// Keep the connection open but never send anything on it.
     HalfOpen,
-    /// Watches end at once.
+    /// End watches immediately.
     BrokenWatch,
-    /// Pages behind the first get 410.
+    /// Respond with 410 to every page after the first.
     ExpiredPages,
-    /// They get status 200 and this body.
+    /// Respond with status 200 and this body.
     Body(String),
 }
 
-/// What connections share.
+/// The state shared between the fake Kubernetes API server and its connections.
 #[derive(Debug, Default)]
 struct FakeKubernetesShared {
-    /// What the server has.
     state: Mutex<FakeKubernetesState>,
-    /// Tells of its changes.
+    /// Notified whenever the state changes.
     changed: Condvar,
 }
 
-/// What the server has.
+/// The objects, event history and injected faults of the fake Kubernetes API server.
 #[derive(Debug, Default)]
 struct FakeKubernetesState {
     /// The objects as JSON.
     objects: BTreeMap<ObjectKey, Arc<str>>,
-    /// The events since `forgotten`: type, key and object. Each is a resource version.
+    /// The events since `oldest_revision`, as type, key and object. Each event increments the
+    /// resource version.
     events: Vec<(&'static str, ObjectKey, Arc<str>)>,
-    /// The oldest resource version that can be watched from.
+    /// The oldest resource version from which a watch can start.
     oldest_revision: usize,
-    /// The version of each kind that is installed.
+    /// The API version of each installed kind.
     versions: BTreeMap<&'static str, &'static str>,
-    /// Faults by kind; `*` is all.
+    /// The injected faults by kind, where `*` applies to all kinds.
     faults: BTreeMap<&'static str, ApiFault>,
-    /// The token that requests need.
+    /// The bearer token that requests must carry, if any.
     token: Option<String>,
-    /// How often watches were told to end.
+    /// The number of times that open watches were asked to end.
     hang_ups: usize,
     /// Method and target of each request.
     requests: Vec<String>,
-    /// Whether the server was dropped.
     is_stopped: bool,
 }
 
-/// Kind, namespace and name.
+/// The kind, namespace and name of a Kubernetes object.
 type ObjectKey = [String; 3];
 
-// === impl FakeKubernetes ===
-
 impl FakeKubernetes {
-    /// Starts one with all kinds and no object.
+    /// Starts a server with all kinds installed and no objects.
     ///
     /// # Errors
     ///
-    /// If there is no port.
+    /// Fails if no port can be bound.
     pub fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let fake = Self {
@@ -106,12 +101,12 @@ impl FakeKubernetes {
         Ok(fake)
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// A kubeconfig for it, with the context `test`.
+    /// Returns a kubeconfig for this server, with the context `test`.
     pub fn kubeconfig(&self) -> String {
         kubeconfig(&format!("server: 'http://{}'", self.addr), "")
     }
@@ -126,7 +121,7 @@ impl FakeKubernetes {
         self.change(|state| state.apply(object.clone(), false));
     }
 
-    /// Serves a kind as one version, or not at all.
+    /// Installs a kind with this API version, or uninstalls it if `version` is `None`.
     pub fn install(&self, kind: &'static str, version: Option<&'static str>) {
         self.change(|state| {
             state.versions.remove(kind);
@@ -134,12 +129,12 @@ impl FakeKubernetes {
         });
     }
 
-    /// Makes requests for a kind fail, or with `*` all. Watches that stand fail too.
+    /// Makes requests for a kind fail, or all requests if `kind` is `*`. Open watches fail too.
     pub fn fail(&self, kind: &'static str, fault: ApiFault) {
         self.change(|state| drop(state.faults.insert(kind, fault)));
     }
 
-    /// Ends all faults.
+    /// Removes all injected faults.
     pub fn recover(&self) {
         self.change(|state| state.faults.clear());
     }
@@ -149,12 +144,12 @@ impl FakeKubernetes {
         self.change(|state| state.token = Some(token.to_owned()));
     }
 
-    /// Ends the watches that stand, after a bookmark.
+    /// Ends all open watches after sending a bookmark.
     pub fn hang_up(&self) {
         self.change(|state| state.hang_ups += 1);
     }
 
-    /// Forgets all events, so that watches get 410.
+    /// Discards the event history, so that watches from older versions get 410.
     pub fn compact(&self) {
         self.change(|state| {
             state.oldest_revision = state.revision() + 1;
@@ -162,7 +157,8 @@ impl FakeKubernetes {
         });
     }
 
-    /// The requests so far that contain a text, each as `GET /api/v1/nodes?limit=500`.
+    /// Returns the requests so far that contain `text`, each formatted like
+    /// `GET /api/v1/nodes?limit=500`.
     pub fn requests(&self, text: &str) -> Vec<String> {
         self.shared
             .lock()
@@ -173,7 +169,7 @@ impl FakeKubernetes {
             .collect()
     }
 
-    /// Changes what it has, and tells the watches.
+    /// Modifies the state and wakes the open watches.
     fn change(&self, change: impl FnOnce(&mut FakeKubernetesState)) {
         change(&mut self.shared.lock());
         self.shared.changed.notify_all();
@@ -183,34 +179,29 @@ impl FakeKubernetes {
 impl Drop for FakeKubernetes {
     fn drop(&mut self) {
         self.change(|state| state.is_stopped = true);
-        // Wakes the thread that accepts.
+        // Wake the accept thread.
         drop(TcpStream::connect(self.addr));
     }
 }
 
-// === impl Shared ===
-
 impl FakeKubernetesShared {
-    /// What the server has, locked.
     fn lock(&self) -> MutexGuard<'_, FakeKubernetesState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-// === impl State ===
-
 impl FakeKubernetesState {
-    /// The last resource version.
+    /// Returns the latest resource version.
     fn revision(&self) -> usize {
         self.oldest_revision + self.events.len()
     }
 
-    /// What goes wrong with a kind.
+    /// Returns the fault injected for a kind, if any.
     fn fault(&self, kind: &str) -> Option<&ApiFault> {
         self.faults.get("*").or_else(|| self.faults.get(kind))
     }
 
-    /// Notes that an object is there, or is not any more.
+    /// Stores or deletes an object and records the watch event.
     fn apply(&mut self, mut object: Value, exists: bool) {
         object["metadata"]["resourceVersion"] = json!((self.revision() + 1).to_string());
         let key = [
@@ -231,7 +222,8 @@ impl FakeKubernetesState {
     }
 }
 
-/// A kubeconfig with the context `test`; fields of `cluster` and `user` are separated by commas.
+/// Builds a kubeconfig with the context `test`. `cluster` and `user` are comma-separated YAML
+/// fields.
 pub fn kubeconfig(cluster: &str, user: &str) -> String {
     format!(
         "apiVersion: v1\nkind: Config\ncurrent-context: test\n\

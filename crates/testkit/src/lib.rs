@@ -1,4 +1,5 @@
-//! Fakes and the binary under test, for tests only.
+//! Test support: fake servers, DNS clients, virtual networks, and helpers for running the binary
+//! under test.
 
 #![forbid(unsafe_code)]
 

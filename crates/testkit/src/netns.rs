@@ -1,16 +1,13 @@
-//! Networks of the test's own: hosts joined by a switch, each a network
-//! namespace.
+//! Virtual networks for tests: hosts connected by a switch, each in its own network namespace.
 //!
-//! A namespace has no name and no file: this process holds it open, so that
-//! the kernel takes it away with the process, however that ends. Nothing of it
-//! shows in the network of the machine. A thread can step into a namespace
-//! ([`Namespace::enter`]); what it opens or starts there, sockets as well as
-//! programs, belongs to the namespace from then on, whoever uses it.
+//! A namespace has no name and no file. This process holds it open, so the kernel removes it
+//! however the process ends, and it is invisible to the machine's own network. A thread can enter a
+//! namespace ([`NetworkNamespace::enter`]); sockets and programs that it creates there stay in that
+//! namespace, whichever thread uses them later.
 //!
-//! A [`Network`] can do what home networks do: lose a cable, lose packets, let
-//! some hosts not hear some others. What passes can be listened to
-//! ([`Capture`]), held up and damaged ([`Weather`]). It needs root, `ip` and
-//! `iptables`.
+//! A [`VirtualNetwork`] can simulate unplugged cables, packet loss and partitions. Packets can be
+//! recorded ([`PacketCapture`]), and delayed or corrupted ([`PacketImpairment`]). This requires
+//! root, `ip` and `iptables`.
 
 mod capture;
 mod filter;
@@ -40,21 +37,20 @@ pub use impairment::PacketAction;
 pub use impairment::PacketImpairment;
 pub use network::VirtualNetwork;
 
-/// A network namespace, there as long as somebody holds it or runs in it.
+/// A Linux network namespace, which exists as long as a handle to it is open or a process runs in
+/// it.
 #[derive(Debug)]
 pub struct NetworkNamespace {
-    /// What holds it.
+    /// The file descriptor that keeps the namespace alive.
     file: File,
 }
 
-// === impl Namespace ===
-
 impl NetworkNamespace {
-    /// Makes one, with nothing in it but a loopback interface that is down.
+    /// Creates a namespace that contains only a loopback interface, which is down.
     ///
     /// # Errors
     ///
-    /// If that is not allowed.
+    /// Fails if the process lacks the privilege.
     pub fn new() -> anyhow::Result<Self> {
         let file = on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET).context("a network namespace")?;
@@ -63,22 +59,22 @@ impl NetworkNamespace {
         Ok(Self { file })
     }
 
-    /// The one that a process is in.
+    /// Opens the network namespace of a process.
     ///
     /// # Errors
     ///
-    /// If the process is gone, or of somebody else.
+    /// Fails if the process has exited or belongs to another user.
     pub fn of_process(pid: u32) -> anyhow::Result<Self> {
         let path = format!("/proc/{pid}/ns/net");
         let file = File::open(&path).with_context(|| path)?;
         Ok(Self { file })
     }
 
-    /// Does something on a thread that is in the namespace.
+    /// Runs `work` on a temporary thread inside the namespace.
     ///
     /// # Errors
     ///
-    /// What the work fails with, or that the thread is not let in.
+    /// Fails if `work` fails or the namespace cannot be entered.
     pub fn enter<T: Send>(
         &self,
         work: impl FnOnce() -> anyhow::Result<T> + Send,
@@ -89,28 +85,27 @@ impl NetworkNamespace {
         })
     }
 
-    /// Runs a program in it, with this on its standard input; gives what it
-    /// wrote.
+    /// Runs a program in the namespace with `input` on stdin, and returns its stdout.
     ///
     /// # Errors
     ///
-    /// If the program is not there or fails.
+    /// Fails if the program cannot be started or exits with an error.
     pub fn run(&self, program: &[&str], input: &str) -> anyhow::Result<String> {
         self.enter(|| run(program, input))
     }
 
-    /// A path at which other processes find it.
+    /// Returns a `/proc` path through which other processes can open the namespace.
     fn path(&self) -> PathBuf {
         let fd = self.file.as_raw_fd();
         PathBuf::from(format!("/proc/{}/fd/{fd}", std::process::id()))
     }
 }
 
-/// Whether this process may make networks, or why not.
+/// Checks that this process can create virtual networks.
 ///
 /// # Errors
 ///
-/// What is missing.
+/// Describes the missing privilege or program.
 pub fn check() -> anyhow::Result<()> {
     let namespace = NetworkNamespace::new()?;
     namespace.run(&["ip", "link", "set", "lo", "up"], "")?;
@@ -118,7 +113,7 @@ pub fn check() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Does something on a thread of its own, which ends with it.
+/// Runs `work` on a temporary thread, so that a namespace change does not affect the caller.
 fn on_new_thread<T: Send>(work: impl FnOnce() -> anyhow::Result<T> + Send) -> anyhow::Result<T> {
     thread::scope(|scope| match scope.spawn(work).join() {
         Ok(result) => result,
@@ -126,7 +121,7 @@ fn on_new_thread<T: Send>(work: impl FnOnce() -> anyhow::Result<T> + Send) -> an
     })
 }
 
-/// Runs a program, with this on its standard input; gives what it wrote.
+/// Runs a program with `input` on stdin, and returns its stdout.
 fn run(program: &[&str], input: &str) -> anyhow::Result<String> {
     let (name, arguments) = program.split_first().context("no program")?;
     let mut child = Command::new(name)
@@ -138,7 +133,7 @@ fn run(program: &[&str], input: &str) -> anyhow::Result<String> {
         .spawn()
         .with_context(|| format!("cannot run {name}"))?;
     if let Some(mut stdin) = child.stdin.take() {
-        // A program that does not read says so by its status.
+        // If the program does not read its input, its exit status reports the problem.
         let _ = stdin.write_all(input.as_bytes());
     }
     let output = child.wait_with_output()?;

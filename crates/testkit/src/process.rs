@@ -1,4 +1,4 @@
-//! The binary under test, as a process of its own.
+//! Runs the binary under test as a child process.
 
 use std::fs;
 use std::hash::BuildHasher as _;
@@ -37,46 +37,42 @@ use tempfile::TempDir;
 
 pub use nix::sys::signal::Signal;
 
-/// Ports that Linux leaves to be asked for by number, less the well-known.
+/// The ports that tests choose from: above the well-known ones and below Linux's ephemeral range.
 const TEST_PORT_RANGE: Range<u16> = 10_000..32_000;
 
-/// How long anything in a test may take before it has failed.
+/// The default time that a test waits for a condition before it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An address of this machine, with a port that the system chooses.
+/// A loopback address with an ephemeral port.
 const ANY_PORT: &str = "127.0.0.1:0";
 
-/// A running program, its output and its working directory.
+/// A running child process with its captured output and temporary working directory. It is killed
+/// when dropped.
 #[derive(Debug)]
 pub struct TestProcess {
-    /// The child.
     child: Child,
-    /// What it wrote to standard output and standard error, line by line.
+    /// The lines written to stdout and stderr so far.
     lines: Arc<Mutex<Vec<String>>>,
-    /// Its working directory, removed with it.
+    /// The working directory, which is removed on drop.
     directory: TempDir,
 }
 
-/// How a program is to be started.
+/// A builder for starting a program in a temporary directory with a clean environment.
 #[derive(Debug)]
 pub struct ProcessBuilder {
-    /// The program.
     binary: PathBuf,
-    /// Arguments.
     arguments: Vec<String>,
-    /// Environment on top of `PATH` and of a version endpoint that is in nobody's
-    /// way; nothing else is inherited.
+    /// Environment variables in addition to `PATH` and an ephemeral `COREDNS_VERSION_PORT`. Nothing
+    /// is inherited.
     environment: Vec<(String, String)>,
-    /// Files of its working directory: name and text.
+    /// The files to create in the working directory, as name and content.
     files: Vec<(String, String)>,
-    /// Whether a copy of the program is run.
+    /// Whether to run a copy of the binary, to which path-based `AppArmor` profiles do not apply.
     unconfined: bool,
 }
 
-// === impl Launch ===
-
 impl ProcessBuilder {
-    /// Will start `binary` without arguments, in an empty directory.
+    /// Creates a builder for `binary`, with no arguments and an empty working directory.
     pub fn new(binary: impl Into<PathBuf>) -> Self {
         Self {
             binary: binary.into(),
@@ -87,8 +83,8 @@ impl ProcessBuilder {
         }
     }
 
-    /// Runs a copy of the program: what the system allows the one that is
-    /// installed (`AppArmor` goes by paths) would keep it from its directory.
+    /// Runs a copy of the binary, because the path-based `AppArmor` profile of the installed one
+    /// would deny access to the temporary directory.
     #[must_use]
     pub fn unconfined(self) -> Self {
         Self {
@@ -105,21 +101,21 @@ impl ProcessBuilder {
         self
     }
 
-    /// Sets a variable.
+    /// Sets an environment variable.
     #[must_use]
     pub fn env(mut self, name: &str, value: &str) -> Self {
         self.environment.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// Puts a file into the working directory.
+    /// Adds a file to the working directory.
     #[must_use]
     pub fn file(mut self, name: &str, text: &str) -> Self {
         self.files.push((name.to_owned(), text.to_owned()));
         self
     }
 
-    /// Puts a Corefile into the working directory, where it is found.
+    /// Adds a file named `Corefile` to the working directory, which the server loads by default.
     #[must_use]
     pub fn corefile(self, text: &str) -> Self {
         self.file("Corefile", text)
@@ -129,7 +125,7 @@ impl ProcessBuilder {
     ///
     /// # Errors
     ///
-    /// If the directory cannot be made or the program cannot be run.
+    /// Fails if the directory cannot be created or the program cannot be run.
     pub fn start(self) -> anyhow::Result<TestProcess> {
         let directory = TempDir::new().context("temporary directory")?;
         for (name, text) in &self.files {
@@ -148,7 +144,7 @@ impl ProcessBuilder {
             .args(&self.arguments)
             .env_clear()
             .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
-            // Servers of several tests run at a time.
+            // Avoid the fixed default port, because the servers of several tests run concurrently.
             .env("COREDNS_VERSION_PORT", ANY_PORT)
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .current_dir(directory.path())
@@ -181,20 +177,18 @@ impl ProcessBuilder {
     }
 }
 
-// === impl Process ===
-
 impl TestProcess {
-    /// Process id.
+    /// Returns the process ID.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Working directory.
+    /// Returns the working directory.
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// What was written so far.
+    /// Returns the lines written to stdout and stderr so far.
     pub fn lines(&self) -> Vec<String> {
         self.lines
             .lock()
@@ -202,11 +196,11 @@ impl TestProcess {
             .clone()
     }
 
-    /// Waits for a line that contains `text`.
+    /// Waits for an output line that contains `text`.
     ///
     /// # Errors
     ///
-    /// If there is none within [`PATIENCE`]; the error shows all lines.
+    /// Fails if there is none within [`TEST_TIMEOUT`]. The error includes all output.
     pub fn wait_for_line(&self, text: &str) -> anyhow::Result<String> {
         wait_for(|| self.lines().into_iter().find(|line| line.contains(text)))
             .with_context(|| format!("no line with {text:?} in:\n{}", self.lines().join("\n")))
@@ -222,19 +216,19 @@ impl TestProcess {
         kill(Pid::from_raw(pid), signal).context("cannot signal")
     }
 
-    /// Waits for the end of the process.
+    /// Waits for the process to exit.
     ///
     /// # Errors
     ///
-    /// If it has not ended within [`PATIENCE`].
+    /// Fails if it is still running after [`TEST_TIMEOUT`].
     pub fn wait(&mut self) -> anyhow::Result<ExitStatus> {
         let status = wait_for(|| self.child.try_wait().ok().flatten());
-        // The readers may still be at the last lines.
+        // Give the reader threads time to collect the last lines.
         pause(Duration::from_millis(20));
         status.with_context(|| format!("still running:\n{}", self.lines().join("\n")))
     }
 
-    /// Resident memory in KiB.
+    /// Returns the resident memory in KiB.
     ///
     /// # Errors
     ///
@@ -243,8 +237,8 @@ impl TestProcess {
         self.status_kib("VmRSS:")
     }
 
-    /// Resident memory beside code and files, in KiB: the code of a build that is not
-    /// optimized is several times as long.
+    /// Returns the anonymous resident memory in KiB. This excludes code and files, because an
+    /// unoptimized build is several times larger.
     ///
     /// # Errors
     ///
@@ -253,7 +247,7 @@ impl TestProcess {
         self.status_kib("RssAnon:")
     }
 
-    /// The most memory that was resident since it was started, in KiB.
+    /// Returns the peak resident memory in KiB.
     ///
     /// # Errors
     ///
@@ -262,7 +256,7 @@ impl TestProcess {
         self.status_kib("VmHWM:")
     }
 
-    /// Processor time of its threads so far. A thread that has ended is not counted.
+    /// Returns the CPU time used by the process's threads, excluding those that have exited.
     ///
     /// # Errors
     ///
@@ -278,7 +272,7 @@ impl TestProcess {
         Ok(Duration::from_nanos(nanoseconds))
     }
 
-    /// A figure of `/proc/PID/status`.
+    /// Reads a field of `/proc/PID/status` in KiB.
     fn status_kib(&self, field: &str) -> anyhow::Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()))?;
         let line = status
@@ -297,8 +291,8 @@ impl Drop for TestProcess {
     }
 }
 
-/// Asks again and again until there is an answer, for [`PATIENCE`] at most. A slow question,
-/// such as one that starts a program, is asked less often: it would keep a core busy.
+/// Calls `poll` until it returns `Some`, or returns `None` after [`TEST_TIMEOUT`]. A slow `poll`,
+/// such as one that starts a program, is called less often so that it does not occupy a core.
 pub fn wait_for<T>(mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     let start = clock();
     loop {
@@ -314,14 +308,14 @@ pub fn wait_for<T>(mut poll: impl FnMut() -> Option<T>) -> Option<T> {
     }
 }
 
-/// A port that is free for UDP and TCP just now.
+/// Returns a port that is currently free for both UDP and TCP.
 ///
-/// It is none of those that the system itself gives to sockets: such a one may
-/// be somebody's by the time that it is used. No other test is given it while this one runs.
+/// The port is outside the ephemeral range, so the system cannot assign it to another socket before
+/// it is used. It is reserved against other tests until this process exits.
 ///
 /// # Panics
 ///
-/// If there is none.
+/// If no free port is found.
 pub fn free_port() -> u16 {
     let chance = RandomState::new();
     for attempt in 0..1_000_u16 {
@@ -339,7 +333,8 @@ pub fn free_port() -> u16 {
     panic!("no port is free for UDP and TCP");
 }
 
-/// Keeps other tests from a port until this process ends, by a socket that is named after it.
+/// Reserves a port against other tests until this process exits, by binding an abstract Unix socket
+/// named after it.
 fn reserve(port: u16) -> std::io::Result<()> {
     static RESERVED: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
     let name = UnixAddr::from_abstract_name(format!("portolan-test-port-{port}"))?;
@@ -351,12 +346,11 @@ fn reserve(port: u16) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Lets this process have as many files open as the system allows it to, and
-/// what it starts as well.
+/// Raises the open file limit of this process and its future children to the hard limit.
 ///
 /// # Errors
 ///
-/// If that is fewer than `count`.
+/// Fails if the hard limit is below `count`.
 pub fn allow_open_files(count: u64) -> anyhow::Result<()> {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     ensure!(
@@ -369,7 +363,7 @@ pub fn allow_open_files(count: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits a little.
+/// Sleeps for `duration`.
 #[expect(
     clippy::disallowed_methods,
     reason = "a test waits for another process"
@@ -378,7 +372,7 @@ pub fn pause(duration: Duration) {
     thread::sleep(duration);
 }
 
-/// The time.
+/// Returns the current instant.
 #[expect(clippy::disallowed_methods, reason = "a test measures another process")]
 pub fn clock() -> Instant {
     Instant::now()

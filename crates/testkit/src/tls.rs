@@ -1,5 +1,4 @@
-//! TLS in front of a fake, and certificates: good ones, and bad ones of every
-//! kind.
+//! A TLS proxy for fake servers, and valid and invalid test certificates.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -31,78 +30,70 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::sync::DropGuard;
 use tokio_util::task::TaskTracker;
 
-/// Somebody who vouches for servers.
+/// A certificate authority that issues certificates for tests.
 #[derive(Debug)]
 pub struct TestAuthority {
-    /// Its certificate, in PEM.
     pem: String,
-    /// What it signs with.
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// A certificate with its key, both in PEM.
+/// A certificate and its private key, both in PEM format.
 #[derive(Clone, Debug)]
 pub struct PemIdentity {
     /// The certificate.
     pub certificate: String,
-    /// The key.
+    /// The private key.
     pub key: String,
 }
 
-/// When a certificate is valid.
+/// The validity period of a test certificate, relative to now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateValidity {
-    /// Now.
+    /// Valid now and for decades to come.
     Current,
-    /// Until some years ago.
+    /// Expired years ago.
     Expired,
-    /// Now, but less than a tenth of its lifetime is left.
+    /// Valid now, with less than a tenth of its lifetime left.
     Expiring,
-    /// From some years on.
+    /// Not valid until years from now.
     Future,
 }
 
-/// A TLS server that passes what it decrypts to a TCP server. It ends when it
-/// is dropped.
+/// A TLS-terminating proxy in front of a TCP server. It stops when dropped.
 #[derive(Debug)]
 pub struct TlsFront {
-    /// Where it listens.
     addr: SocketAddr,
-    /// What it saw.
     seen: Arc<Mutex<TlsFrontStats>>,
-    /// Ends it.
+    /// Cancels the proxy's tasks.
     token: CancellationToken,
-    /// Its tasks.
     tracker: TaskTracker,
-    /// Ends it when dropped.
     _cancel_on_drop: DropGuard,
 }
 
-/// What a front saw.
+/// Statistics on the traffic that a `TlsFront` has received.
 #[derive(Clone, Debug, Default)]
 pub struct TlsFrontStats {
-    /// The first octet of every connection: 22 begins a TLS handshake.
+    /// The first byte of every connection. 22 starts a TLS handshake.
     pub first_octets: Vec<u8>,
-    /// Handshakes that were completed with certificates.
+    /// The number of full handshakes.
     pub full: usize,
-    /// Handshakes that resumed a session.
+    /// The number of handshakes that resumed a session.
     pub resumed: usize,
-    /// Datagrams that came to the same port.
+    /// The number of UDP datagrams received on the same port.
     pub datagrams: usize,
 }
 
-// === impl Authority ===
-
 impl TestAuthority {
-    /// A new one.
+    /// Creates a CA with a new key.
     ///
     /// # Errors
     ///
-    /// If there is no randomness.
+    /// Fails if key generation fails.
     pub fn new() -> anyhow::Result<Self> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(Vec::new())?;
-        // With the name of its servers, OpenSSL would take those for their own authorities.
+        // The CA needs a distinct name, or OpenSSL would treat the issued certificates as
+        // self-signed.
         params
             .distinguished_name
             .push(DnType::CommonName, "Authority of a test");
@@ -114,16 +105,16 @@ impl TestAuthority {
         })
     }
 
-    /// Its certificate, in PEM.
+    /// Returns the CA certificate in PEM format.
     pub fn pem(&self) -> &str {
         &self.pem
     }
 
-    /// Vouches for a server with these names and addresses.
+    /// Issues a certificate for these DNS names and IP addresses.
     ///
     /// # Errors
     ///
-    /// If one is neither.
+    /// Fails if an entry of `names` is neither a name nor an address.
     pub fn issue(
         &self,
         names: &[&str],
@@ -138,14 +129,12 @@ impl TestAuthority {
     }
 }
 
-// === impl Identity ===
-
 impl PemIdentity {
-    /// A server that vouches for itself.
+    /// Creates a self-signed certificate for these DNS names and IP addresses.
     ///
     /// # Errors
     ///
-    /// If one of `names` is neither a name nor an address.
+    /// Fails if an entry of `names` is neither a name nor an address.
     pub fn self_signed(names: &[&str]) -> anyhow::Result<Self> {
         let key = KeyPair::generate()?;
         let certificate = params(names, CertificateValidity::Current)?.self_signed(&key)?;
@@ -156,19 +145,17 @@ impl PemIdentity {
     }
 }
 
-// === impl TlsFront ===
-
 impl TlsFront {
-    /// Starts one on a port of the system's choice.
+    /// Starts a proxy for `backend` on an ephemeral loopback port.
     ///
     /// # Errors
     ///
-    /// If the identity cannot be used, or no port is free.
+    /// Fails if the identity is invalid or no port is free.
     pub async fn start(identity: &PemIdentity, backend: SocketAddr) -> anyhow::Result<Self> {
         Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), identity, backend).await
     }
 
-    /// Starts one at an address.
+    /// Starts a proxy for `backend` at `addr`.
     ///
     /// # Errors
     ///
@@ -226,17 +213,17 @@ impl TlsFront {
         Ok(front)
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// What it saw.
+    /// Returns statistics on the traffic so far.
     pub fn seen(&self) -> TlsFrontStats {
         lock(&self.seen).clone()
     }
 
-    /// Ends it and waits until its port is closed.
+    /// Stops the proxy and waits until its port is closed.
     pub async fn stop(self) {
         self.token.cancel();
         self.tracker.close();
@@ -244,7 +231,6 @@ impl TlsFront {
     }
 }
 
-/// Serves one connection.
 async fn serve(
     stream: TcpStream,
     acceptor: TlsAcceptor,
@@ -268,7 +254,7 @@ async fn serve(
     Ok(())
 }
 
-/// What a server says who it is.
+/// Builds a TLS acceptor that presents `identity`.
 fn acceptor(identity: &PemIdentity) -> anyhow::Result<TlsAcceptor> {
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(identity.certificate.as_bytes())
         .collect::<Result<_, _>>()?;
@@ -277,14 +263,14 @@ fn acceptor(identity: &PemIdentity) -> anyhow::Result<TlsAcceptor> {
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(certificates, key)?;
-    // For who asks for it; what is behind has to speak it.
+    // Offer HTTP/2 to clients that request it. The backend must then support it.
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-/// A certificate to be signed.
+/// Builds the parameters of a certificate for these names.
 fn params(names: &[&str], validity: CertificateValidity) -> anyhow::Result<CertificateParams> {
-    // An address among them becomes one.
+    // An entry that is an IP address becomes an IP SAN.
     let names: Vec<String> = names.iter().copied().map(str::to_owned).collect();
     let mut params = CertificateParams::new(names)?;
     (params.not_before, params.not_after) = match validity {
@@ -305,7 +291,6 @@ fn age() -> std::time::Duration {
     start.elapsed().unwrap_or_default()
 }
 
-/// What a front saw.
 fn lock(seen: &Mutex<TlsFrontStats>) -> MutexGuard<'_, TlsFrontStats> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
-//! A DNS server that does as a test tells it, over UDP and TCP on one port.
+//! A scriptable DNS server for tests, with UDP and TCP on one port.
 //!
-//! A closure turns each query into an [`Action`]: a reply, several, late ones,
-//! none. Every query is recorded before the closure is asked.
+//! A closure maps each query to an [`UpstreamAction`]: one reply, several, delayed ones or none.
+//! Every query is recorded before the closure is called.
 
 mod reply;
 
@@ -29,92 +29,84 @@ use tokio_util::task::TaskTracker;
 
 pub use reply::ReplyBuilder;
 
-/// Times that a pair of ports is looked for.
+/// The number of attempts to find a port that is free for both UDP and TCP.
 const BIND_ATTEMPTS: usize = 50;
 
-/// A DNS server under the control of a test. It ends when it is dropped.
+/// A DNS server whose responses are scripted by a test. It stops when dropped.
 #[derive(Debug)]
 pub struct FakeUpstream {
-    /// Where it listens.
     addr: SocketAddr,
-    /// What it was asked.
     log: Arc<TrafficLog>,
-    /// Ends it.
+    /// Cancels the server's tasks.
     token: CancellationToken,
-    /// Its tasks.
     tracker: TaskTracker,
-    /// Ends it when dropped.
     _cancel_on_drop: DropGuard,
 }
 
-/// One query as it came.
+/// A query received by the fake upstream.
 #[derive(Clone, Debug)]
 pub struct ReceivedQuery {
     /// Message id.
     pub id: u16,
     /// Header flags.
     pub flags: Flags,
-    /// Name asked for, in lower case.
+    /// The query name, in lowercase.
     pub qname: Qname,
-    /// Type asked for.
+    /// The query type.
     pub qtype: Rtype,
-    /// The question as sent.
+    /// The question section exactly as sent.
     pub question: Vec<u8>,
-    /// UDP payload of its OPT, if it has one.
+    /// The advertised EDNS UDP payload size, or `None` without EDNS.
     pub edns_payload: Option<u16>,
-    /// DO.
+    /// Whether the DO bit is set.
     pub dnssec_ok: bool,
-    /// What it says about keeping the connection (RFC 7828), if it does.
+    /// The data of the TCP keepalive option (RFC 7828), if present.
     pub keepalive: Option<Vec<u8>>,
-    /// Codes and data of its EDNS options.
+    /// The code and data of each EDNS option.
     pub options: Vec<(u16, Vec<u8>)>,
-    /// Whether it came over TCP.
+    /// Whether the query arrived over TCP.
     pub tcp: bool,
-    /// Who sent it.
+    /// The sender's address.
     pub source: SocketAddr,
-    /// How many queries came before it.
+    /// The number of queries received before this one.
     pub index: usize,
 }
 
-/// What to do about a query.
+/// The fake upstream's reaction to a query.
 #[derive(Clone, Debug)]
 pub enum UpstreamAction {
     /// Send a message.
     Send(Vec<u8>),
-    /// Send a message from another address of this machine; over TCP, nothing.
+    /// Send a message from another local address. Does nothing over TCP.
     SendFrom(SocketAddr, Vec<u8>),
-    /// Send octets; over TCP without a length before them.
+    /// Send raw bytes, without a length prefix over TCP.
     Octets(Vec<u8>),
-    /// Do something after a while.
+    /// Perform an action after a delay.
     After(Duration, Box<Self>),
-    /// Do several things in order.
+    /// Perform several actions in order.
     Each(Vec<Self>),
-    /// Say nothing.
+    /// Send no response.
     Drop,
-    /// Close the connection; over UDP, say nothing.
+    /// Close the TCP connection. Does nothing over UDP.
     Close,
 }
 
-/// What a test decides by.
+/// A test's callback that chooses the fake upstream's reaction to each query.
 type UpstreamScript = dyn Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync;
 
-/// The queries that came, and the connections.
+/// The queries and the number of TCP connections that a fake upstream has received.
 #[derive(Debug, Default)]
 struct TrafficLog {
-    /// The queries.
     queries: Mutex<Vec<ReceivedQuery>>,
-    /// How many connections were accepted.
     connections: Mutex<usize>,
 }
 
-// === impl FakeUpstream ===
-
 impl FakeUpstream {
-    /// Starts a server on a port of the system's choice.
+    /// Starts a server on an ephemeral loopback port.
     ///
     /// # Errors
     ///
-    /// If no port is free for both transports.
+    /// Fails if no port is free for both UDP and TCP.
     pub async fn start(
         script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
     ) -> anyhow::Result<Self> {
@@ -132,11 +124,11 @@ impl FakeUpstream {
         }
     }
 
-    /// Starts a server at an address, for instance that of one that ended.
+    /// Starts a server at `addr`, for example to replace one that was stopped.
     ///
     /// # Errors
     ///
-    /// If the address is taken.
+    /// Fails if the address is in use.
     pub async fn start_at(
         addr: SocketAddr,
         script: impl Fn(&ReceivedQuery) -> UpstreamAction + Send + Sync + 'static,
@@ -159,8 +151,7 @@ impl FakeUpstream {
         Ok(Self::run(udp, None, addr, Arc::new(script)))
     }
 
-    /// Starts a server that answers every query with one address record,
-    /// 192.0.2.1 and 60 s.
+    /// Starts a server that answers every query with the A record 192.0.2.1 and a TTL of 60 s.
     ///
     /// # Errors
     ///
@@ -169,7 +160,7 @@ impl FakeUpstream {
         Self::start(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()).await
     }
 
-    /// Starts a server that never says anything.
+    /// Starts a server that never responds.
     ///
     /// # Errors
     ///
@@ -178,7 +169,6 @@ impl FakeUpstream {
         Self::start(|_| UpstreamAction::Drop).await
     }
 
-    /// Runs on two sockets.
     fn run(
         udp: UdpSocket,
         tcp: Option<TcpListener>,
@@ -207,34 +197,34 @@ impl FakeUpstream {
         }
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// Ends it and waits until its ports are closed.
+    /// Stops the server and waits until its ports are closed.
     pub async fn stop(self) {
         self.token.cancel();
         self.tracker.close();
         self.tracker.wait().await;
     }
 
-    /// The queries that came.
+    /// Returns the queries received so far.
     pub fn queries(&self) -> Vec<ReceivedQuery> {
         self.log.queries().clone()
     }
 
-    /// How many queries came.
+    /// Returns the number of queries received.
     pub fn count(&self) -> usize {
         self.log.queries().len()
     }
 
-    /// How many queries came that are no `. NS` probes.
+    /// Returns the number of queries received, excluding `. NS` health probes.
     pub fn count_without_probes(&self) -> usize {
         self.log.queries().iter().filter(|q| !q.is_probe()).count()
     }
 
-    /// How many TCP connections were accepted.
+    /// Returns the number of TCP connections accepted.
     pub fn connections(&self) -> usize {
         *self
             .log
@@ -244,24 +234,19 @@ impl FakeUpstream {
     }
 }
 
-// === impl Received ===
-
 impl ReceivedQuery {
-    /// Whether this is the probe of a health check as it is by default.
+    /// Returns whether this query is the default health probe, `. NS`.
     pub fn is_probe(&self) -> bool {
         self.qtype == Rtype::NS && self.qname.as_wire() == [0]
     }
 }
 
-// === impl Log ===
-
 impl TrafficLog {
-    /// The queries.
     fn queries(&self) -> MutexGuard<'_, Vec<ReceivedQuery>> {
         self.queries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes a query down; `None` if it is none.
+    /// Parses and records a query. Returns `None` if the message is not a valid query.
     fn add(&self, message: &[u8], source: SocketAddr, tcp: bool) -> Option<ReceivedQuery> {
         let query = Query::read(message).ok()?;
         let mut queries = self.queries();
@@ -292,20 +277,14 @@ impl TrafficLog {
     }
 }
 
-/// What the tasks of a server share.
+/// The state shared by the tasks of a fake upstream.
 #[derive(Clone)]
 struct FakeUpstreamTasks {
-    /// What the test decides by.
     script: Arc<UpstreamScript>,
-    /// What came.
     log: Arc<TrafficLog>,
-    /// Ends the tasks.
     token: CancellationToken,
-    /// The tasks.
     tracker: TaskTracker,
 }
-
-// === impl Server ===
 
 impl FakeUpstreamTasks {
     /// Serves datagrams.
@@ -316,7 +295,7 @@ impl FakeUpstreamTasks {
                 () = self.token.cancelled() => return,
                 received = socket.recv_from(&mut buffer) => received,
             };
-            // An error here is an ICMP message about an earlier reply.
+            // An error here comes from an ICMP message about an earlier reply.
             let Ok((length, source)) = received else {
                 continue;
             };
@@ -391,8 +370,8 @@ impl FakeUpstreamTasks {
                 match step {
                     ActionStep::Message(message) => {
                         let length = u16::try_from(message.len()).unwrap_or(u16::MAX);
-                        // In one write, or the second waits for the first to
-                        // be acknowledged.
+                        // Use a single write, or Nagle's algorithm would delay the second until the
+                        // first is acknowledged.
                         let framed = [&length.to_be_bytes()[..], &message].concat();
                         stream.write_all(&framed).await?;
                     }
@@ -405,19 +384,17 @@ impl FakeUpstreamTasks {
     }
 }
 
-/// What to do about a query, step by step.
+/// One step of a flattened `UpstreamAction`.
 enum ActionStep {
-    /// Send a message.
     Message(Vec<u8>),
-    /// Send octets.
+    /// Send raw bytes.
     Octets(Vec<u8>),
     /// Send a datagram from another address.
     From(SocketAddr, Vec<u8>),
-    /// Close the connection.
     Close,
 }
 
-/// What to do, each step with the time to wait before.
+/// Flattens an action into steps, each with the delay that precedes it.
 fn flatten(action: UpstreamAction, after: Duration, out: &mut Vec<(Duration, ActionStep)>) {
     match action {
         UpstreamAction::Send(message) => out.push((after, ActionStep::Message(message))),

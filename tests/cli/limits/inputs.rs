@@ -1,9 +1,10 @@
 //! Builders of inputs that exceed a limit.
 
-/// Names and contents of files. The configuration is `Corefile`.
+/// The names and contents of a test case's files. The configuration is called `Corefile`.
 pub(super) type InputFiles = Vec<(String, String)>;
 
-/// A row of the manual, the words of the message that name its limit, and an input beyond it.
+/// A row of the manual's limits table, the expected part of the message, and a builder for input
+/// that exceeds the limit.
 pub(super) type LimitCase = (&'static str, &'static str, fn() -> InputFiles);
 
 /// Repeats a text with the numbers from 1 to `count` in place of `@`.

@@ -8,7 +8,7 @@ use portolan_testkit::process::{clock, free_port, pause};
 use super::inputs::{InputFiles, LimitCase, block, numbered, with_file, zone};
 use crate::support::portolan;
 
-/// How long a debug build may take to read thousands of files on a busy machine.
+/// The time allowed for a debug build to read thousands of files on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const SOA: &str = "@ 60 SOA ns admin 1 60 60 60 60\n";

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
-/// The most `forward` directives in one configuration.
+/// The maximum number of `forward` directives in one configuration.
 pub(super) const MAX_FORWARDS: u8 = 6;
 
 /// The zones that blocks and directives choose from.
@@ -34,14 +34,15 @@ const WILDCARDS: [&str; 4] = [
 
 const BINDS: [&str; 4] = ["127.0.0.1", "127.0.0.1", "127.0.0.2", "127.0.0.1 127.0.0.2"];
 
-/// A configuration, with what the test has to know about it.
+/// A generated configuration, with the facts that the test needs to check it.
 #[derive(Debug, Default)]
 pub(super) struct RoutingCase {
     pub(super) corefile: String,
     pub(super) files: Vec<(String, String)>,
     /// The name and the address of each container.
     pub(super) containers: Vec<(&'static str, String)>,
-    /// The line of each `forward` and `file`, and the prefix of the addresses that only it gives.
+    /// The line of each `forward` and `file`, and the prefix of the addresses that only that
+    /// directive returns.
     pub(super) directives: Vec<(usize, String)>,
     pub(super) listeners: Vec<&'static str>,
     /// Whether names, rather than zones, may use up all the queries of a directive.
@@ -82,8 +83,6 @@ pub(super) fn generate(seed: u64, upstreams: &[SocketAddr], engine: &str) -> Rou
     }
     generator.case
 }
-
-// === impl Generator ===
 
 impl RoutingCaseGenerator<'_> {
     fn block(&mut self, zones: &[&str], engine: Option<&str>) {

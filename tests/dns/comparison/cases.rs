@@ -1,4 +1,5 @@
-//! What is asked: each type of each zone, names of each kind, by chance.
+//! Generates the queries for the comparison: every type in every zone, and random names of every
+//! kind.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,38 +7,31 @@ use std::fmt;
 use super::rng::Rng;
 use super::test_zones::ZONES;
 
-/// A question, and how it is put.
+/// One query of the comparison: its question, flags and EDNS settings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueryCase {
-    /// Name, in the spelling to send.
+    /// The query name, in the exact case to send.
     pub(super) name: String,
-    /// Type.
     pub(super) qtype: u16,
-    /// Class.
     pub(super) qclass: u16,
-    /// UDP payload of the OPT, if there is one.
+    /// The EDNS UDP payload size, or `None` for a query without EDNS.
     pub(super) edns: Option<u16>,
-    /// DO.
     pub(super) dnssec_ok: bool,
-    /// CD.
     pub(super) checking_disabled: bool,
-    /// AD.
     pub(super) authentic_data: bool,
-    /// RD.
     pub(super) recursion_desired: bool,
 }
 
-/// How many are asked.
 pub(super) const QUERY_COUNT: usize = 1200;
 
-/// All types that a zone has, and three that it has not.
+/// All record types in the test zones, plus three that they do not contain.
 pub(super) const TYPES: &[u16] = &[
     1, 2, 5, 6, 12, 13, 14, 15, 16, 17, 18, 21, 28, 29, 33, 35, 36, 37, 39, 42, 43, 44, 45, 47, 48,
     49, 50, 51, 52, 53, 59, 60, 61, 62, 63, 64, 65, 99, 104, 105, 106, 107, 108, 109, 256, 257,
     65280, 65281,
 ];
 
-/// Names within a zone, as `zone.txt` has them and has them not.
+/// Relative names to query, some of which exist in `zone.txt` and some of which do not.
 const NAMES: &[&str] = &[
     "",
     "www",
@@ -89,7 +83,7 @@ const NAMES: &[&str] = &[
     "all.all",
 ];
 
-/// Names that are in none of these zones.
+/// Names and types outside the test zones.
 const OUTSIDE_QUERIES: &[(&str, u16)] = &[
     (".", 2),
     (".", 6),
@@ -112,7 +106,7 @@ const OUTSIDE_QUERIES: &[(&str, u16)] = &[
     ("1.in-addr.arpa", 12),
 ];
 
-/// Draws the questions.
+/// Generates the queries for a seed.
 pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
     let mut rng = Rng::new(seed);
     let mut cases = BTreeSet::new();
@@ -126,7 +120,8 @@ pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
                 cases.insert(QueryCase::new(&mut rng, &under(name, apex), qtype));
             }
         }
-        // What is said to these depends on what else was asked of the name.
+        // The answers to ANY and RRSIG depend on earlier queries for the name, so they get names of
+        // their own.
         cases.insert(QueryCase::new(&mut rng, &under("any", apex), 255));
         cases.insert(QueryCase::new(&mut rng, &under("rrsig", apex), 46));
     }
@@ -142,7 +137,7 @@ pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
         let name = under(rng.pick::<&str>(NAMES), apex);
         cases.insert(QueryCase::new(&mut rng, &name, qtype));
     }
-    // In an order by chance.
+    // Shuffle the queries.
     let mut cases: Vec<QueryCase> = cases.into_iter().collect();
     for index in (1..cases.len()).rev() {
         cases.swap(index, rng.below(index + 1));
@@ -150,10 +145,8 @@ pub(super) fn generate(seed: u64) -> Vec<QueryCase> {
     cases
 }
 
-// === impl Case ===
-
 impl QueryCase {
-    /// A question that is put by chance.
+    /// Creates a query with random flags, EDNS settings and case.
     fn new(rng: &mut Rng, name: &str, qtype: u16) -> Self {
         let edns = rng.percent(70).then(|| *rng.pick(&[512, 1232, 4096]));
         let mut case = Self {
@@ -172,7 +165,7 @@ impl QueryCase {
         case
     }
 
-    /// The query in octets, and where its question ends.
+    /// Returns the query in wire format and the offset at which its question ends.
     pub(super) fn encode(&self, id: u16) -> (Vec<u8>, usize) {
         let flags = [
             (self.recursion_desired, 0x0100),
@@ -229,7 +222,7 @@ impl fmt::Display for QueryCase {
     }
 }
 
-/// The labels of a name, where `\.` is a dot in a label and `\DDD` an octet.
+/// Splits a name into labels, where `\.` is a literal dot and `\DDD` a decimal byte value.
 fn labels(name: &str) -> Vec<Vec<u8>> {
     let mut labels = vec![Vec::new()];
     let mut octets = name.bytes();
@@ -259,7 +252,7 @@ fn labels(name: &str) -> Vec<Vec<u8>> {
     labels
 }
 
-/// A name below an apex.
+/// Appends a zone apex to a relative name.
 fn under(name: &str, apex: &str) -> String {
     if name.is_empty() {
         apex.to_owned()
@@ -268,7 +261,7 @@ fn under(name: &str, apex: &str) -> String {
     }
 }
 
-/// A name in upper and lower case by chance.
+/// Randomizes the case of a name.
 fn randomize_case(rng: &mut Rng, name: &str) -> String {
     name.chars()
         .map(|letter| {

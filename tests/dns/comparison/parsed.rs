@@ -1,4 +1,4 @@
-//! What a response says, read by neither of the codecs that made it.
+//! An independent DNS response parser, which shares no code with either server being compared.
 
 use std::fmt;
 use std::fmt::Write as _;
@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use anyhow::Context as _;
 use anyhow::ensure;
 
-/// Flags and fields of the second word of the header.
+/// The names and masks of the header flags.
 const FLAGS: [(&str, u16); 8] = [
     ("QR", 0x8000),
     ("AA", 0x0400),
@@ -18,68 +18,57 @@ const FLAGS: [(&str, u16); 8] = [
     ("CD", 0x0010),
 ];
 
-/// TC.
 pub(super) const TRUNCATED: u16 = 0x0200;
 
-/// Type CNAME.
 const CNAME: u16 = 5;
 
-/// Type DNAME.
 const DNAME: u16 = 39;
 
-/// Type OPT.
 const OPT: u16 = 41;
 
-/// Option of the extended error.
+/// The EDNS option code of an extended error.
 const OPTION_EDE: u16 = 15;
 
-/// Everything that a response says.
+/// A DNS response in a normalized form for comparison.
 #[derive(Clone, Debug)]
 pub(super) struct ParsedResponse {
-    /// Second word of the header: flags, opcode, code.
+    /// The second 16-bit word of the header: flags, opcode and response code.
     pub(super) flags: u16,
-    /// How many octets it has.
+    /// The message length in bytes.
     pub(super) length: usize,
-    /// The question in octets.
+    /// The question section in wire format.
     pub(super) question: Vec<u8>,
-    /// Answer, authority and additional section, the OPT aside; in order of
-    /// what they say.
+    /// The sorted records of the answer, authority and additional sections, without the OPT record.
     pub(super) sections: [Vec<ParsedRecord>; 3],
-    /// The OPT.
     pub(super) opt: Option<ParsedOpt>,
 }
 
-/// A record. Names are in lower case and not compressed.
+/// A resource record whose names are lowercased and decompressed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ParsedRecord {
-    /// Type.
     rtype: u16,
-    /// Class.
     class: u16,
-    /// Owner in octets.
+    /// The owner name in wire format.
     owner: Vec<u8>,
-    /// Data in octets.
+    /// The record data in wire format.
     data: Vec<u8>,
-    /// TTL.
     ttl: u32,
 }
 
-/// What a record says: type, class, owner and data.
+/// A record without its TTL: type, class, owner and data.
 pub(super) type RecordContent<'a> = (u16, u16, &'a [u8], &'a [u8]);
 
-/// What the OPT says, its payload aside, which is each server's own.
+/// The comparable parts of an OPT record. The payload size is excluded, because each server sets
+/// its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ParsedOpt {
-    /// Upper bits of the code, version and flags.
+    /// The TTL field: extended response code, version and flags.
     ttl: u32,
-    /// The extended errors.
+    /// The codes of the extended errors.
     pub(super) errors: Vec<u16>,
 }
 
-// === impl Reading ===
-
 impl ParsedResponse {
-    /// Reads a response.
     pub(super) fn parse(message: &[u8]) -> anyhow::Result<Self> {
         let mut reader = WireCursor { message, at: 2 };
         let flags = reader.word()?;
@@ -117,13 +106,12 @@ impl ParsedResponse {
         })
     }
 
-    /// Whether it is cut off.
     pub(super) fn is_truncated(&self) -> bool {
         self.flags & TRUNCATED != 0
     }
 
-    /// Whether an alias in it was made of a DNAME, with a TTL that depends on
-    /// the moment.
+    /// Returns whether the answer contains a CNAME synthesized from a DNAME with a TTL of 0, which
+    /// depends on timing.
     pub(super) fn has_synthesized_cname(&self) -> bool {
         let [answers, ..] = &self.sections;
         let has = |rtype, is_old: fn(u32) -> bool| {
@@ -133,7 +121,7 @@ impl ParsedResponse {
         has(DNAME, |_| true) && has(CNAME, |ttl| ttl == 0)
     }
 
-    /// The TTLs, in the order of what the records say.
+    /// Returns the TTLs of all records, in sorted record order.
     pub(super) fn ttls(&self) -> Vec<u64> {
         let lines = self.sections.iter().flatten();
         lines.map(|line| u64::from(line.ttl)).collect()
@@ -164,10 +152,7 @@ impl fmt::Display for ParsedResponse {
     }
 }
 
-// === impl Line ===
-
 impl ParsedRecord {
-    /// What it says, the TTL aside.
     pub(super) fn content(&self) -> RecordContent<'_> {
         (self.rtype, self.class, &self.owner, &self.data)
     }
@@ -187,10 +172,7 @@ impl fmt::Display for ParsedRecord {
     }
 }
 
-// === impl Opt ===
-
 impl ParsedOpt {
-    /// Reads an OPT.
     fn parse(line: &ParsedRecord) -> anyhow::Result<Self> {
         let mut reader = WireCursor {
             message: &line.data,
@@ -212,31 +194,26 @@ impl ParsedOpt {
     }
 }
 
-/// A place in a message.
+/// A cursor over a DNS message in wire format.
 struct WireCursor<'a> {
-    /// The message.
     message: &'a [u8],
-    /// The place.
+    /// The offset of the next byte.
     at: usize,
 }
 
-// === impl Reader ===
-
 impl<'a> WireCursor<'a> {
-    /// The next octets.
     fn octets(&mut self, length: usize) -> anyhow::Result<&'a [u8]> {
         let octets = self.message.get(self.at..self.at + length);
         self.at += length;
         octets.context("the message breaks off")
     }
 
-    /// The next 16 bits.
     fn word(&mut self) -> anyhow::Result<u16> {
         let octets = self.octets(2)?.first_chunk().context("two octets")?;
         Ok(u16::from_be_bytes(*octets))
     }
 
-    /// A name, in lower case and not compressed.
+    /// Reads a name, lowercased and decompressed.
     fn name(&mut self) -> anyhow::Result<Vec<u8>> {
         let mut name = Vec::new();
         let mut back = None;
@@ -255,7 +232,7 @@ impl<'a> WireCursor<'a> {
                     let low = self.octets(1)?[0];
                     back.get_or_insert(self.at);
                     self.at = usize::from(u16::from_be_bytes([length & 0x3f, low]));
-                    // Each pointer counts, so that a circle has an end.
+                    // Allow only pointers to earlier data, to guard against loops.
                     ensure!(self.at < self.message.len(), "a pointer to nowhere");
                     ensure!(back.is_some_and(|back| self.at < back), "a pointer ahead");
                 }
@@ -266,7 +243,7 @@ impl<'a> WireCursor<'a> {
         Ok(name)
     }
 
-    /// A record, and whether it is the OPT.
+    /// Reads a record, and returns whether it is the OPT record.
     fn record(&mut self) -> anyhow::Result<(ParsedRecord, bool)> {
         let owner = self.name()?;
         let (rtype, class) = (self.word()?, self.word()?);
@@ -294,8 +271,8 @@ impl<'a> WireCursor<'a> {
     }
 }
 
-/// Octets before the names in the data of a type, and how many names there
-/// are: those that may be compressed, or were once (RFC 3597 §4).
+/// Returns the number of bytes before the names in a type's RDATA, and the number of names. Only
+/// names that may be, or once could be, compressed are counted (RFC 3597 §4).
 fn names_in(rtype: u16) -> (usize, usize) {
     match rtype {
         // NS, MD, MF, CNAME, MB, MG, MR, PTR, DNAME.
@@ -310,7 +287,6 @@ fn names_in(rtype: u16) -> (usize, usize) {
     }
 }
 
-/// A name as text.
 fn name_text(name: &[u8]) -> String {
     let mut text = String::new();
     let mut rest = name;
@@ -327,7 +303,7 @@ fn name_text(name: &[u8]) -> String {
     }
 }
 
-/// The flags and the code as text.
+/// Formats the opcode, response code and flags.
 fn flags(word: u16) -> String {
     let set = FLAGS.iter().filter(|(_, bit)| word & bit != 0);
     let names: Vec<&str> = set.map(|(name, _)| *name).collect();
@@ -339,5 +315,5 @@ fn flags(word: u16) -> String {
     )
 }
 
-/// Octets of data that are shown.
+/// The maximum number of RDATA bytes that are displayed.
 const MAX_DISPLAYED_BYTES: usize = 24;

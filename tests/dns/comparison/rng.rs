@@ -1,18 +1,14 @@
-//! Numbers by chance that are the same each time.
+//! A deterministic pseudo-random number generator.
 
-/// `SplitMix64`: small, and good enough to draw questions.
+/// A `SplitMix64` generator, which is small and good enough for generating queries.
 #[derive(Clone, Debug)]
 pub(super) struct Rng(u64);
 
-// === impl Rng ===
-
 impl Rng {
-    /// Begins a sequence.
     pub(super) fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next number.
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -21,18 +17,18 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// A number below `bound`.
+    /// Returns a number below `bound`.
     pub(super) fn below(&mut self, bound: usize) -> usize {
         let bound = u64::try_from(bound.max(1)).unwrap_or(u64::MAX);
         usize::try_from(self.next() % bound).unwrap_or_default()
     }
 
-    /// Whether something happens that does so this often in a hundred times.
+    /// Returns `true` with a probability of `chance` percent.
     pub(super) fn percent(&mut self, chance: usize) -> bool {
         self.below(100) < chance
     }
 
-    /// One of several.
+    /// Picks a random element.
     pub(super) fn pick<'a, T>(&mut self, of: &'a [T]) -> &'a T {
         &of[self.below(of.len())]
     }

@@ -1,11 +1,11 @@
-//! The zones that are asked about, and the servers that have them.
+//! The test zones for the comparison and their authoritative server.
 
 use super::super::knot::Knot;
 use super::super::knot::KnotZone;
 use super::super::knot::SigningMode;
 
-/// Zones that have the records of `zone.txt`, and how each is signed. Of the
-/// last one, resolvers are told a key that is not its own.
+/// The zones that contain the records of `zone.txt`, and how each is signed. For the last one,
+/// resolvers get a wrong trust anchor.
 pub(super) const ZONES: [(&str, SigningMode); 4] = [
     ("plain.test", SigningMode::None),
     ("signed.test", SigningMode::Nsec),
@@ -13,13 +13,13 @@ pub(super) const ZONES: [(&str, SigningMode); 4] = [
     ("bogus.test", SigningMode::Nsec),
 ];
 
-/// The zones that resolvers verify.
+/// The zones that validate successfully.
 const SECURE: [&str; 2] = ["signed.test", "hashed.test"];
 
-/// What each of them has.
+/// The template for the records of each test zone.
 const RECORDS: &str = include_str!("zone.txt");
 
-/// The root, from which all else hangs.
+/// The root zone, which delegates to all others.
 const ROOT: &str = "\
 $TTL 2400
 @ SOA a.root.test. hostmaster.root.test. 1 3600 600 86400 900
@@ -37,7 +37,7 @@ ns.bogus.test. A 127.0.0.1
 9.11.in-addr.arpa. NS ns.plain.test.
 ";
 
-/// Names of addresses.
+/// The reverse zone.
 const REVERSE: &str = "\
 $TTL 2400
 @ SOA ns.plain.test. hostmaster.plain.test. 1 3600 600 86400 900
@@ -71,18 +71,18 @@ pub(super) fn knot() -> anyhow::Result<Knot> {
     Knot::serving(&zones)
 }
 
-/// The keys that resolvers trust, as DNSKEY records.
+/// Returns the trust anchors for the resolvers, as DNSKEY records.
 pub(super) fn keys(knot: &Knot) -> anyhow::Result<Vec<String>> {
     let mut keys = Vec::new();
     for apex in SECURE {
         keys.push(knot.key(apex)?);
     }
-    // The right name, and the key of another zone.
+    // Give bogus.test the key of another zone.
     keys.push(keys[0].replace(SECURE[0], "bogus.test"));
     Ok(keys)
 }
 
-/// The records of a zone.
+/// Fills in the record template for one zone.
 fn records(apex: &str) -> String {
     let beside = if apex == "plain.test" {
         "signed.test"

@@ -1,4 +1,4 @@
-//! Answers of a signed zone, and its real NSEC chain.
+//! Tests of the answers of a signed zone and its NSEC chain.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use super::validators::default_key;
 use super::validators::validators_installed;
 use crate::dns::answer::rcode;
 
-/// Questions about each kind of record, and a part of each answer.
+/// A query for each kind of record, with a fragment of the expected answer.
 pub(super) const RECORDS: [(&str, &str); 13] = [
     ("@ SOA", "604800 5"),
     ("@ NS", "IN NS ns"),
@@ -47,7 +47,7 @@ fn every_record_and_every_gap_validates() -> anyhow::Result<()> {
         validators.secure(question, expected)?;
     }
     validators.secure("app A", "192.0.2.10")?;
-    // One name behind each of the chain.
+    // One nonexistent name in each gap of the NSEC chain.
     for name in
         "0 alias0 app0 b.b.deep gone gone0 x.mail moved0 ns0 open0 safe0 x.own.wild zz".split(' ')
     {
@@ -268,7 +268,7 @@ fn the_types_of_dnssec_are_answered_with_and_without_do() -> anyhow::Result<()> 
     SignedZoneFixture::with(&[&key], "")?.check_response("@ CDS", &["NOERROR", "ANSWER: 0"])
 }
 
-/// Starts a server with other blocks, whose files `launch` adds.
+/// Starts a signing server with additional server blocks, whose files are added by `launch`.
 fn start_with_blocks(
     key: &DnssecKeyFiles,
     blocks: &str,

@@ -1,4 +1,4 @@
-//! A zone that two members of a cluster sign.
+//! Tests of a zone that is signed by two members of a cluster.
 
 use anyhow::ensure;
 use portolan_testkit::process::free_port;

@@ -22,7 +22,7 @@ fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
     if !validators_installed() {
         return Ok(());
     }
-    // Names of 255 octets, between which there is no other.
+    // Two adjacent names of 255 bytes, with no possible name between them.
     let tail = format!("{0}.{0}.{0}", "x".repeat(63));
     let [long, neighbor] = ["a", "b"].map(|last| format!("{}{last}.{tail}", "x".repeat(48)));
     let (key, zone) = (
@@ -55,7 +55,7 @@ fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
         &[&format!("IN NSEC {neighbor}.")],
     )?;
 
-    // Query and response end with the flags of the OPT, and the length of its options.
+    // Both query and response end with the OPT record's flags and its options length.
     let do_and_co = [0xc0, 0, 0, 0];
     let mut query = Query::new("other.example.org", RecordType::A)
         .dnssec_ok(true)
@@ -82,7 +82,7 @@ fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {
     for (question, expected) in RECORDS {
         validators.secure(question, expected)?;
     }
-    // Secondaries cannot sign: they get the chain.
+    // Secondaries cannot sign on the fly, so they get the full NSEC chain.
     check_contains(
         &eventually(|| transfer_and_verify(fixture.addr()))?,
         &["IN NSEC mail.example.org."],

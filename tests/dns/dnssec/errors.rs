@@ -1,4 +1,4 @@
-//! Keys and zones that cannot be used.
+//! Tests of the errors for keys and zones that cannot be used.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -17,7 +17,7 @@ use super::validators::validators_installed;
 use crate::support::needs_root;
 use crate::support::portolan;
 
-/// Checks that a command ends, with or without success, and says something.
+/// Runs a command and checks that it prints `text` and exits with the expected success.
 fn assert_exits(
     command: &str,
     key: &str,

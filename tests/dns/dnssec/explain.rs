@@ -1,4 +1,4 @@
-//! What people are told of signed zones.
+//! Tests of explanations and status for signed zones.
 
 use anyhow::ensure;
 use serde_json::Value;
@@ -11,7 +11,7 @@ use super::validators::default_key;
 use super::validators::validators_installed;
 use crate::observe::http::get;
 
-/// What the API says.
+/// Fetches a path below `/api/v1/` and returns its JSON.
 fn api_get(fixture: &SignedZoneFixture, path: &str) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(
         &get(fixture.health, &format!("/api/v1/{path}"))?.1,

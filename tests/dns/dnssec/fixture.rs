@@ -1,4 +1,5 @@
-//! A server that signs `example.org`, a zone file with containers in it.
+//! A fixture for DNSSEC tests: a server that signs `example.org`, built from a zone file and
+//! containers.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,7 +21,6 @@ use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
 use crate::support::portolan;
 
-/// The zone file.
 pub(super) const ZONE: &str = "$TTL 60
 @        SOA   Ns Host 1 60 60 604800 300
 @        NS    ns
@@ -47,46 +47,43 @@ safe     NS    ns
 safe     DS    1 13 2 5D890588E3802658162F9489FCC5DBC8C411263D64B5A792F1F31BA8F292F966
 ";
 
-/// Lets this host transfer the zone.
+/// A `transfer` directive that allows this host to transfer the zone.
 pub(super) const TRANSFER: &str = "transfer {\nto 127.0.0.0/8\n}";
 
-/// What a server has beyond the usual.
+/// Additions to the default configuration of a `SignedZoneFixture`.
 #[derive(Clone, Copy, Default)]
 pub(super) struct SignedZoneOptions<'a> {
-    /// Properties of `dnssec`.
+    /// Additional properties of `dnssec`.
     pub(super) dnssec: &'a str,
-    /// Properties of `docker-cluster`.
+    /// Additional properties of `docker-cluster`.
     pub(super) docker: &'a str,
-    /// Directives of the block.
+    /// Additional directives of the server block.
     pub(super) lines: &'a str,
-    /// Other blocks.
+    /// Additional server blocks.
     pub(super) blocks: &'a str,
-    /// What is changed about its start.
+    /// A hook that customizes how the process is started.
     pub(super) launch: Option<&'a dyn Fn(ProcessBuilder) -> ProcessBuilder>,
 }
 
-/// The server.
+/// A running server that signs `example.org`, with its fake Docker Engine.
 pub(super) struct SignedZoneFixture {
-    /// Its process.
     pub(super) server: DnsServer,
-    /// Its Docker Engine.
     pub(super) engine: FakeEngine,
-    /// The port of its API.
+    /// The port of the API.
     pub(super) health: u16,
-    /// The port of its metrics.
+    /// The port of the metrics endpoint.
     metrics: u16,
 }
 
-// === impl Site ===
-
 impl SignedZoneFixture {
-    /// Starts one with the usual key and further directives; nothing if a validator is missing.
+    /// Starts a server with a recommended key and additional directives. Returns `None` if a
+    /// validator is not installed.
     pub(super) fn with_default_key(lines: &str) -> anyhow::Result<Option<(Self, DnssecKeyFiles)>> {
         let start = |key| Ok((Self::with(&[&key], lines)?, key));
         default_key()?.map(start).transpose()
     }
 
-    /// Starts one with further directives.
+    /// Starts a server with these keys and additional directives.
     pub(super) fn with(keys: &[&DnssecKeyFiles], lines: &str) -> anyhow::Result<Self> {
         Self::start(
             keys,
@@ -97,7 +94,7 @@ impl SignedZoneFixture {
         )
     }
 
-    /// Starts one with further properties of `dnssec`.
+    /// Starts a server with these keys and additional properties of `dnssec`.
     pub(super) fn with_properties(keys: &[&DnssecKeyFiles], dnssec: &str) -> anyhow::Result<Self> {
         let plan = SignedZoneOptions {
             dnssec,
@@ -106,7 +103,7 @@ impl SignedZoneFixture {
         Self::start(keys, plan)
     }
 
-    /// Starts one, and waits for its first version.
+    /// Starts a server and waits until its zone has a serial.
     pub(super) fn start(
         keys: &[&DnssecKeyFiles],
         plan: SignedZoneOptions<'_>,
@@ -141,17 +138,17 @@ impl SignedZoneFixture {
         Ok(fixture)
     }
 
-    /// Where it answers.
     pub(super) fn addr(&self) -> SocketAddr {
         self.server.addr()
     }
 
-    /// Checks that its response has some texts, and lacks those that begin with `!`.
+    /// Checks that the response to `question` contains each of `texts`, or lacks it if it starts
+    /// with `!`.
     pub(super) fn check_response(&self, question: &str, texts: &[&str]) -> anyhow::Result<()> {
         check_contains(&dig_in_zone(self.addr(), question)?, texts)
     }
 
-    /// Starts a container with a name in the zone, and waits until that is answered.
+    /// Starts a container with a name in the zone, and waits until the name resolves.
     pub(super) fn run(&self, name: &str) -> anyhow::Result<()> {
         self.engine
             .control()
@@ -159,7 +156,7 @@ impl SignedZoneFixture {
         eventually(|| self.check_response(&format!("{name} A"), &["192.0.2.10"]))
     }
 
-    /// Has it read its configuration again.
+    /// Reloads the configuration and waits for completion.
     pub(super) fn reload(&self) -> anyhow::Result<()> {
         self.server.process().signal(Signal::SIGUSR1)?;
         self.server
@@ -168,17 +165,17 @@ impl SignedZoneFixture {
             .map(drop)
     }
 
-    /// How many signatures it has made.
+    /// Returns the number of signatures that the server has created.
     pub(super) fn signatures(&self) -> anyhow::Result<f64> {
         self.metric("portolan_signatures_total")
     }
 
-    /// The sum of a metric.
+    /// Returns the sum of all series of a metric.
     pub(super) fn metric(&self, family: &str) -> anyhow::Result<f64> {
         sum(&get(self.metrics, "/metrics")?.1, family, &[])
     }
 
-    /// How many transfers of a kind it has completed.
+    /// Returns the number of successful transfers of a kind (`axfr` or `ixfr`).
     pub(super) fn transfers(&self, kind: &str) -> anyhow::Result<f64> {
         let labels = [&format!("kind=\"{kind}\""), "result=\"ok\""];
         sum(
@@ -189,7 +186,7 @@ impl SignedZoneFixture {
     }
 }
 
-/// Checks that a text has some others, and lacks those that begin with `!`.
+/// Checks that `text` contains each of `others`, or lacks it if it starts with `!`.
 pub(super) fn check_contains(text: &str, others: &[&str]) -> anyhow::Result<()> {
     for other in others {
         let is_present = text.contains(other.trim_start_matches('!'));
@@ -198,7 +195,8 @@ pub(super) fn check_contains(text: &str, others: &[&str]) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Tries until something succeeds. Notices are 5 s apart, and a try may start programs.
+/// Retries `attempt` for up to 30 s, because NOTIFY messages are 5 s apart and an attempt may start
+/// programs.
 pub(super) fn eventually<T>(attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let begin = clock();
     loop {

@@ -1,4 +1,4 @@
-//! Keys, as the tools of BIND make them.
+//! DNSSEC keys generated with the BIND tools.
 
 use std::fs;
 use std::process::Command;
@@ -7,28 +7,25 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use tempfile::TempDir;
 
-/// A key on disk.
+/// The files of a DNSSEC key in a temporary directory.
 pub(crate) struct DnssecKeyFiles {
-    /// The path of its files, without their endings.
+    /// The path of the key's files, without the extension.
     pub(crate) stem: String,
-    /// Where they are.
     pub(crate) directory: TempDir,
 }
 
-// === impl Key ===
-
 impl DnssecKeyFiles {
-    /// The key that the manual advises for `example.org`.
+    /// Generates the kind of key that the manual recommends, for `example.org`.
     pub(crate) fn recommended() -> anyhow::Result<Self> {
         Self::new("-a 13 -f KSK example.org")
     }
 
-    /// The key that `dnssec-keygen` makes with these arguments.
+    /// Generates a key with `dnssec-keygen` and these arguments.
     pub(crate) fn new(arguments: &str) -> anyhow::Result<Self> {
         Self::generate_with("dnssec-keygen", arguments)
     }
 
-    /// The key that a program makes.
+    /// Generates a key with `program` and these arguments.
     pub(crate) fn generate_with(program: &str, arguments: &str) -> anyhow::Result<Self> {
         let directory = TempDir::new()?;
         let name = run(Command::new(program)
@@ -38,18 +35,17 @@ impl DnssecKeyFiles {
         Ok(Self { stem, directory })
     }
 
-    /// Its tag.
     pub(crate) fn tag(&self) -> anyhow::Result<u16> {
         Ok(self.stem.rsplit('+').next().context("no tag")?.parse()?)
     }
 
-    /// Its DS record, as BIND computes it.
+    /// Returns the key's DS record as computed by BIND.
     pub(crate) fn ds(&self) -> anyhow::Result<String> {
         let line = run(Command::new("dnssec-dsfromkey").args(["-2", &self.stem]))?;
         Ok(line.trim().to_owned())
     }
 
-    /// Changes its times.
+    /// Changes the key's timing metadata with `dnssec-settime`.
     pub(crate) fn set_times(&self, arguments: &str) -> anyhow::Result<()> {
         run(Command::new("dnssec-settime")
             .args(arguments.split(' '))
@@ -57,7 +53,7 @@ impl DnssecKeyFiles {
         .map(drop)
     }
 
-    /// Replaces a text in one of its files.
+    /// Replaces text in the key file with this extension.
     pub(crate) fn edit(&self, extension: &str, from: &str, to: &str) -> anyhow::Result<()> {
         let path = format!("{}.{extension}", self.stem);
         Ok(fs::write(
@@ -67,7 +63,7 @@ impl DnssecKeyFiles {
     }
 }
 
-/// What a program prints that has to succeed.
+/// Runs a command and returns its stdout. Fails unless it exits successfully.
 pub(crate) fn run(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output()?;
     ensure!(output.status.success(), "{command:?}: {output:?}");

@@ -1,4 +1,4 @@
-//! Pools in a signed zone.
+//! Tests of pools in a signed zone.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -15,7 +15,6 @@ use super::validators::Validators;
 use super::validators::validators_installed;
 use crate::dns::answer::addresses;
 
-/// The targets.
 const TARGETS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 
 #[test]
@@ -46,7 +45,7 @@ fn timing_each_address_of_a_pool_is_signed_once_whatever_its_ttl() -> anyhow::Re
         anyhow::Ok(())
     };
     draw_all(6)?;
-    // A target in doubt is still served.
+    // A target that is failing but not yet down is still served.
     listeners.pop();
     draw_all(5)?;
     fixture.check_response("lb A +dnssec", &[" 5 IN RRSIG A 13 3 6 "])?;

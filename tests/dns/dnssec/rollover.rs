@@ -1,4 +1,4 @@
-//! Keys that take over from each other, by `dnssec-settime` alone.
+//! Tests of key rollovers that are driven only by `dnssec-settime`.
 
 use std::process::Command;
 
@@ -16,7 +16,7 @@ use super::validators::transfer_and_verify;
 use super::validators::transfer_zone;
 use super::validators::validators_installed;
 
-/// Waits until so many keys are published, and these sign a type.
+/// Waits until `published` DNSKEY records exist and exactly the keys in `signing` sign `rtype`.
 fn await_keys(
     fixture: &SignedZoneFixture,
     published: usize,
@@ -45,7 +45,7 @@ fn await_keys(
     transfer_and_verify(fixture.addr()).map(drop)
 }
 
-/// What `portolan dnssec ds` prints beside a server.
+/// Runs `portolan dnssec ds` in the server's directory and returns its output.
 fn ds(fixture: &SignedZoneFixture) -> anyhow::Result<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_portolan"));
     run(command
@@ -71,7 +71,7 @@ fn timing_a_zone_signing_key_is_published_activated_and_retired() -> anyhow::Res
     new.set_times("-P now")?;
     await_keys(&fixture, 3, "SOA", &[&old])?;
     validators.secure("mail MX", "MX 20")?;
-    // These times come without another change of the files.
+    // These times take effect later, without another change to the files.
     new.set_times("-A +3")?;
     old.set_times("-I +3")?;
     await_keys(&fixture, 3, "SOA", &[&new])?;

@@ -1,4 +1,4 @@
-//! Signed zones at other servers, while containers come and go and time passes.
+//! Tests of signed zones on secondaries while containers change and time passes.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -48,11 +48,11 @@ fn a_transfer_is_complete_and_a_container_costs_four_signatures() -> anyhow::Res
     eventually(|| fixture.check_response("@ AXFR", &["app.example.org"]))?;
     let second = transfer_and_verify(fixture.addr())?;
     assert_eq!(fixture.signatures()?, made + 4.0);
-    // The same serial has to have the same signatures.
+    // The same serial must keep the same signatures.
     fixture.reload()?;
     assert_eq!(eventually(|| transfer_and_verify(fixture.addr()))?, second);
     assert_eq!(fixture.signatures()?, made + 4.0);
-    // A server that starts anew is ahead, though it can ask no secondary.
+    // A newly started server has a higher serial, even without a secondary to query.
     pause(Duration::from_secs(1));
     let again = SignedZoneFixture::with(&[&key], TRANSFER)?;
     ensure!(again.metric("portolan_zone_serial")? > fixture.metric("portolan_zone_serial")?);
@@ -164,7 +164,7 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
         rounds += 1;
         pause(Duration::from_millis(if rounds <= 8 { 300 } else { 2_000 }));
     }
-    // A secondary that could not apply a change would have fetched all.
+    // A secondary that failed to apply an incremental change would have requested a full transfer.
     ensure!(
         fixture.transfers("axfr")? <= whole + own_transfers,
         "{}",
@@ -224,7 +224,7 @@ fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow
     let holds = |server, days: i32| {
         eventually(|| {
             let (_, file) = transfer_zone(server)?;
-            // The copy of a secondary expires after a week.
+            // A secondary's zone expires after a week.
             for day in [days, days + 7] {
                 let time = format!("+{}", day * 86_400);
                 run(Command::new("ldns-verify-zone")
@@ -245,7 +245,7 @@ fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow
         dig_in_zone(at, "ns A +dnssec +short")?
     );
 
-    // A host without a battery starts in the past.
+    // A host without a clock battery boots with a date in the past.
     set_clock(-5_000)?;
     fixture.check_response("mail A +dnssec", &["SERVFAIL"])?;
     fixture.check_response("mail A", &["192.0.2.2"])?;
@@ -261,7 +261,7 @@ fn timing_signatures_outlast_the_zone_on_a_secondary_for_thirty_days() -> anyhow
     Ok(())
 }
 
-/// The records that a server hands over. Not all servers keep the case of names.
+/// Transfers the zone and returns its records in lowercase, because not all servers preserve case.
 fn records(server: SocketAddr) -> anyhow::Result<BTreeSet<String>> {
     Ok(transfer(server, &[])?
         .iter()

@@ -1,4 +1,4 @@
-//! Those who judge a signed `example.org`.
+//! DNSSEC validators (delv, Unbound, ldns and BIND) that check a signed `example.org`.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -14,20 +14,18 @@ use crate::dns::unbound::Unbound;
 use crate::support::dig;
 use crate::support::needs;
 
-/// delv and Unbound, which trust one key and ask one server.
+/// delv and Unbound, both set up to trust one key and to query one server.
 pub(super) struct Validators {
-    /// The server.
+    /// The server under test.
     server: SocketAddr,
     /// The trust anchor of delv.
     anchor: NamedTempFile,
-    /// Unbound.
     unbound: Unbound,
 }
 
-// === impl Validators ===
-
 impl Validators {
-    /// Starts them. Unbound asks in mixed case, and denies names by the NSEC records it has.
+    /// Starts Unbound and writes delv's trust anchor. Unbound sends mixed-case queries and uses
+    /// cached NSEC records to deny names.
     pub(super) fn new(server: SocketAddr, key: &DnssecKeyFiles) -> anyhow::Result<Self> {
         let (ds, anchor) = (key.ds()?, NamedTempFile::new()?);
         let (head, digest) = ds.rsplit_once(' ').context("no digest")?;
@@ -45,7 +43,8 @@ impl Validators {
         })
     }
 
-    /// Checks that both find the answer to `NAME TYPE` secure, and that Unbound's has a text.
+    /// Checks that delv and Unbound both validate the answer to `NAME TYPE`, and that Unbound's
+    /// answer contains `expected`.
     pub(super) fn secure(&self, question: &str, expected: &str) -> anyhow::Result<()> {
         let text = self.delv(question)?;
         ensure!(
@@ -60,7 +59,7 @@ impl Validators {
         Ok(())
     }
 
-    /// What delv says.
+    /// Runs delv for `NAME TYPE` and returns its stdout and stderr.
     pub(super) fn delv(&self, question: &str) -> anyhow::Result<String> {
         let output = Command::new("delv")
             .args([
@@ -76,13 +75,13 @@ impl Validators {
         Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
     }
 
-    /// What Unbound says.
+    /// Queries Unbound for `NAME TYPE` and returns dig's output.
     pub(super) fn unbound(&self, question: &str) -> anyhow::Result<String> {
         dig_in_zone(self.unbound.addr(), question)
     }
 }
 
-/// Whether all programs are there.
+/// Returns whether all required DNSSEC tools are installed.
 pub(super) fn validators_installed() -> bool {
     needs(&[
         "delv",
@@ -93,7 +92,8 @@ pub(super) fn validators_installed() -> bool {
     ])
 }
 
-/// What dig prints for `NAME TYPE OPTION...`, with single spaces. The name is relative to the zone.
+/// Runs dig for `NAME TYPE OPTION...` and returns its output with whitespace collapsed. The name is
+/// relative to the zone.
 pub(super) fn dig_in_zone(server: SocketAddr, question: &str) -> anyhow::Result<String> {
     let arguments = arguments(question);
     let text = dig(
@@ -106,7 +106,7 @@ pub(super) fn dig_in_zone(server: SocketAddr, question: &str) -> anyhow::Result<
         .collect())
 }
 
-/// Has ldns and BIND verify the zone that a server hands over, and gives it.
+/// Transfers the zone from `server`, verifies it with ldns and BIND, and returns its text.
 pub(super) fn transfer_and_verify(server: SocketAddr) -> anyhow::Result<String> {
     let (text, file) = transfer_zone(server)?;
     run(Command::new("ldns-verify-zone").arg(file.path())).context(text.clone())?;
@@ -117,7 +117,7 @@ pub(super) fn transfer_and_verify(server: SocketAddr) -> anyhow::Result<String> 
     Ok(text)
 }
 
-/// The zone that a server hands over, and a file with it.
+/// Transfers the zone from `server` and returns its text and a temporary file that contains it.
 pub(super) fn transfer_zone(server: SocketAddr) -> anyhow::Result<(String, NamedTempFile)> {
     let (text, file) = (
         dig_in_zone(server, "@ AXFR +onesoa +noall +answer")?,
@@ -128,13 +128,14 @@ pub(super) fn transfer_zone(server: SocketAddr) -> anyhow::Result<(String, Named
     Ok((text, file))
 }
 
-/// The words of a question, with the whole name.
+/// Splits `NAME TYPE OPTION...` into command-line arguments, appending the zone to the name.
 fn arguments(question: &str) -> Vec<String> {
     let whole = question.replacen(' ', ".example.org ", 1).replace("@.", "");
     whole.split(' ').map(str::to_owned).collect()
 }
 
-/// The usual key; nothing if a validator is missing, which is said.
+/// Returns the default signing key, or `None` (after printing a notice) if a validator is not
+/// installed.
 pub(super) fn default_key() -> anyhow::Result<Option<DnssecKeyFiles>> {
     validators_installed()
         .then(DnssecKeyFiles::recommended)

@@ -1,4 +1,4 @@
-//! Names of containers at secondaries.
+//! Tests that container names reach secondary servers.
 
 use std::net::UdpSocket;
 use std::time::Duration;
@@ -27,10 +27,11 @@ use crate::docker::fake::FakeEngine;
 use crate::support::dig;
 use crate::support::portolan;
 
-/// A change is at each secondary within this.
+/// The longest time that a change may take to reach every secondary.
 const PROPAGATION_DEADLINE: Duration = Duration::from_secs(7);
 
-/// Containers that start and stop in a row: 1,000 changes.
+/// The number of containers started in a row. Two thirds are removed again, which makes 1,000
+/// changes.
 const CONTAINER_COUNT: u32 = 600;
 
 #[test]
@@ -82,7 +83,7 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
     let changes = transfers("ixfr")?;
     ensure!(changes >= 2.0 * count, "{changes} by IXFR");
     for number in 0..CONTAINER_COUNT {
-        // Each third one stays.
+        // Every third container keeps running.
         let id = format!("n{number}");
         engine
             .control()
@@ -94,7 +95,7 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
     }
     let last = clock();
     for (kind, peer) in &secondaries {
-        // What the server hands over may be a second old: the last name tells.
+        // The transferred zone may be a second old, so first wait for the last name.
         let found = || dig(peer.addr(), &["n597.example.org", "+short"]).ok();
         wait_for(|| found().filter(|found| found == "192.168.16.61\n"))
             .with_context(|| format!("{kind:?}: {}", peer.output()))?;
@@ -111,7 +112,7 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
 
 #[test]
 fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()> {
-    // It is asked for its serial first, and never answers.
+    // This secondary never answers the initial query for its serial.
     let silent = UdpSocket::bind("127.0.0.1:0")?;
     let corefile = format!(
         "example.org:PORT {{\n zone\n hosts hosts\n transfer {{\n to {}\n }}\n}}\n",
@@ -129,7 +130,7 @@ fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()
 
 #[test]
 fn timing_serial_after_a_restart_exceeds_those_of_secondaries() -> anyhow::Result<()> {
-    // The serial of the secondary, which names have brought there before the restart.
+    // The serial that the secondary reached before the restart.
     let copy = u32::try_from(std::time::UNIX_EPOCH.elapsed()?.as_secs())? + 100_000_000;
     let numbers = [copy, 2, 3, 4, 5].map(u32::to_be_bytes);
     let soa = [&[0, 0], numbers.as_flattened()].concat();

@@ -1,4 +1,4 @@
-//! Servers of others that zones come from and go to: BIND, NSD and Knot DNS.
+//! Third-party servers that act as primaries and secondaries: BIND, NSD and Knot DNS.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -17,40 +17,31 @@ use portolan_testkit::process::wait_for;
 use crate::support::dig;
 use crate::support::needs;
 
-/// The secret of the key `xfr`, which all have.
+/// The secret of the TSIG key `xfr`, shared by all servers.
 pub(crate) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";
 
 /// An unsigned NOTIFY for `example.org` with the ID 7 and without a serial.
 pub(crate) const NOTIFY: &[u8] =
     b"\x00\x07\x24\0\0\x01\0\0\0\0\0\0\x07example\x03org\0\0\x06\0\x01";
 
-/// Which server it is.
+/// A third-party DNS server implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerKind {
-    /// BIND.
     Bind,
-    /// NSD.
     Nsd,
-    /// Knot DNS.
     Knot,
 }
 
-/// A server with the zone `example.org`.
+/// A running BIND, NSD or Knot server that takes part in zone transfers.
 #[derive(Debug)]
 pub(crate) struct TransferPeer {
-    /// The process.
     process: TestProcess,
-    /// Where it answers.
     addr: SocketAddr,
 }
 
-// === impl Kind ===
-
 impl PeerKind {
-    /// All of them.
     pub(crate) const ALL: [Self; 3] = [Self::Bind, Self::Nsd, Self::Knot];
 
-    /// The program.
     fn program(self) -> &'static str {
         match self {
             Self::Bind => "/usr/sbin/named",
@@ -59,14 +50,13 @@ impl PeerKind {
         }
     }
 
-    /// Whether it is installed, with what asks it.
+    /// Returns whether this server and dig are installed.
     pub(crate) fn is_installed(self) -> bool {
         let (_, program) = self.program().rsplit_once('/').unwrap_or_default();
         needs(&[program, "dig"])
     }
 
-    /// Starts it as a secondary of a server, at an address that is given; with the key if
-    /// it is `signed`.
+    /// Starts a secondary for `example.org` at `addr`. If `signed` is set, it uses the TSIG key.
     pub(crate) fn secondary(
         self,
         addr: SocketAddr,
@@ -76,7 +66,7 @@ impl PeerKind {
         self.secondary_with(addr, primary, signed, Path::new("copy.db"))
     }
 
-    /// Starts it as a secondary that keeps its copy in `file`.
+    /// Starts a secondary that saves its zone in `file`.
     pub(crate) fn secondary_with(
         self,
         addr: SocketAddr,
@@ -110,8 +100,8 @@ impl PeerKind {
         self.start(port, &configuration, &[])
     }
 
-    /// Starts it as the primary of zones with one text, which is read again when it is told
-    /// to. It tells `secondary` of changes; all of it is signed.
+    /// Starts a primary that serves `text` for each of `zones` and sends NOTIFY to `secondary`. All
+    /// messages use the TSIG key.
     pub(crate) fn primary(
         self,
         zones: &[String],
@@ -145,7 +135,7 @@ impl PeerKind {
         self.start(port, &format!("{before}{zones}"), &[("zone.db", text)])
     }
 
-    /// Starts it with a configuration behind the common one, and files.
+    /// Starts the server with `files`, and with `configuration` appended to the common settings.
     fn start(
         self,
         port: u16,
@@ -207,26 +197,23 @@ impl PeerKind {
     }
 }
 
-// === impl Peer ===
-
 impl TransferPeer {
-    /// Where it answers.
     pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// What it wrote.
+    /// Returns the server's output so far.
     pub(crate) fn output(&self) -> String {
         self.process.lines().join("\n")
     }
 
-    /// Stops it and lets it save its copy.
+    /// Stops the server gracefully, so that it saves its zone.
     pub(crate) fn stop(mut self) -> anyhow::Result<()> {
         self.process.signal(Signal::SIGTERM)?;
         self.process.wait().map(drop)
     }
 
-    /// Gives its zones another text.
+    /// Replaces the zone file and makes the server reload it.
     pub(crate) fn change(&self, text: &str) -> anyhow::Result<()> {
         let directory = self.process.directory();
         std::fs::write(directory.join(".aside"), text)?;
@@ -234,7 +221,7 @@ impl TransferPeer {
         self.process.signal(Signal::SIGHUP)
     }
 
-    /// Waits until it has the same records as another server.
+    /// Waits until this server has the same records as the server at `of`.
     pub(crate) fn await_copy(&self, of: SocketAddr) -> anyhow::Result<()> {
         let key = format!("hmac-sha256:xfr:{SECRET}");
         let wanted = || transfer(of, &["-y", &key]);
@@ -249,13 +236,12 @@ impl TransferPeer {
     }
 }
 
-/// A port for a server that others have to know before it starts.
+/// Returns a free loopback address for a server whose peers are configured before it starts.
 pub(crate) fn free_address() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
-/// The records of `example.org` that a server hands over; an error if it does not, or not
-/// as a whole.
+/// Transfers `example.org` and returns its records. Fails if the transfer is refused or incomplete.
 pub(crate) fn transfer(from: SocketAddr, options: &[&str]) -> anyhow::Result<BTreeSet<String>> {
     let text = dig(
         from,

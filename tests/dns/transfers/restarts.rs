@@ -30,7 +30,7 @@ const BIND: usize = 2;
 const KNOT: usize = 3;
 const SERVERS: usize = 4;
 
-/// The servers, and what their zone should contain.
+/// A primary and its secondaries, with the expected contents of their zone.
 struct ServerFleet {
     /// Holds the zone file and the secondaries' copies across restarts.
     directory: TempDir,
@@ -79,8 +79,6 @@ fn run(is_listed: bool) -> anyhow::Result<()> {
     }
     Ok(())
 }
-
-// === impl Fleet ===
 
 impl ServerFleet {
     fn new(is_listed: bool) -> anyhow::Result<Self> {
@@ -254,8 +252,6 @@ impl ServerFleet {
         outputs.collect::<Vec<_>>().join("\n\n")
     }
 }
-
-// === impl Random ===
 
 impl SeededRng {
     fn below(&mut self, bound: usize) -> usize {

@@ -1,4 +1,4 @@
-//! `secondary`: copies of zones that others have.
+//! Tests of the `secondary` directive, which transfers zones from primaries.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -31,7 +31,7 @@ use crate::publish::fixture::soak_time;
 use crate::support::needs;
 use crate::support::portolan;
 
-/// A zone with a serial, its EXPIRE, and an address of `www`.
+/// Returns a zone file with the given serial and EXPIRE, in which `www` is 192.0.2.`last`.
 fn zone(serial: u32, expire: u32, last: u8) -> String {
     format!(
         "$TTL 300\n@ SOA ns admin {serial} 3600 10 {expire} 60\n@ NS ns\nns A 192.0.2.53\n\
@@ -39,7 +39,7 @@ fn zone(serial: u32, expire: u32, last: u8) -> String {
     )
 }
 
-/// A server of `example.org` at an address, that hands it to anybody.
+/// Starts a primary for `example.org` that allows transfers to any client.
 fn primary(at: SocketAddr, zone: &str) -> anyhow::Result<TestProcess> {
     let corefile = format!(
         "example.org:{} {{\n file db\n transfer {{\n to *\n }}\n}}\n",
@@ -50,7 +50,7 @@ fn primary(at: SocketAddr, zone: &str) -> anyhow::Result<TestProcess> {
     Ok(process)
 }
 
-/// A server that copies `example.org` from others, with more lines in the directive.
+/// Starts a secondary for `example.org`, with `lines` added to the directive.
 fn secondary(primaries: &[SocketAddr], lines: &str) -> anyhow::Result<DnsServer> {
     let primaries: Vec<String> = primaries.iter().map(ToString::to_string).collect();
     let corefile = format!(
@@ -60,7 +60,7 @@ fn secondary(primaries: &[SocketAddr], lines: &str) -> anyhow::Result<DnsServer>
     DnsServer::start(&corefile)
 }
 
-/// Waits until `www` has an address.
+/// Waits until `www` resolves to 192.0.2.`last`.
 fn await_address(server: &DnsServer, last: u8) -> anyhow::Result<()> {
     let wanted = ips(&[&format!("192.0.2.{last}")]);
     let found = || server.udp().query("www.example.org", RecordType::A).ok();
@@ -73,7 +73,7 @@ fn await_address(server: &DnsServer, last: u8) -> anyhow::Result<()> {
 fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
     for kind in PeerKind::ALL.into_iter().filter(|kind| kind.is_installed()) {
         let (at, metrics) = (free_address(), free_port());
-        // Where a change is larger than the zone, BIND sends all of it.
+        // BIND sends the whole zone if a change is larger than the zone.
         let hosts: String = (0..100).map(|n| format!("host{n} A 192.0.2.1\n")).collect();
         let text = |last: u8| zone(last.into(), 86400, last) + &hosts;
         let peer = kind.primary(&["example.org".to_owned()], &text(1), at)?;
@@ -116,7 +116,7 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
         let notices = count("portolan_notifies_total", &[])?;
         let all = count("portolan_transfers_total", &[])?;
         let changes = count("portolan_transfers_total", &["kind=\"ixfr\""])?;
-        // NSD has no changes of a file that it reads again.
+        // NSD offers no IXFR for a zone file that it has reloaded.
         let least = if kind == PeerKind::Nsd { 0.0 } else { 2.0 };
         ensure!(
             notices >= 2.0 && all >= 3.0 && changes >= least,
@@ -169,7 +169,7 @@ fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
             .is_ok_and(|count| count >= all)
             .then_some(())
     };
-    // It takes longer than most things on a machine with other work.
+    // On a busy machine this exceeds the timeout of one `wait_for`.
     (0..6)
         .find_map(|_| wait_for(is_done))
         .with_context(|| copy.lines().join("\n"))?;
@@ -213,7 +213,7 @@ fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
 
 #[test]
 fn timing_server_is_ready_once_each_first_transfer_succeeds_or_fails() -> anyhow::Result<()> {
-    // Connections to it are made, and nobody answers.
+    // This primary accepts connections but never answers.
     let silent = std::net::TcpListener::bind("127.0.0.1:0")?;
     let (there, ready) = (free_address(), free_port());
     let _primary = primary(there, &zone(1, 86400, 1))?;
@@ -247,7 +247,7 @@ fn timing_secondary_zone_can_be_transferred_as_soon_as_it_is_served() -> anyhow:
     }
     let at = free_address();
     let primary = primary(at, &zone(1, 86400, 1))?;
-    // The copy comes after the start.
+    // Delay the first transfer until after startup.
     primary.signal(Signal::SIGSTOP)?;
     let copy = DnsServer::start(&format!(
         "example.org:PORT {{\n secondary {{\n transfer from {at}\n }}\n transfer {{\n to *\n }}\n}}\n"
@@ -273,7 +273,7 @@ fn timing_secondary_zone_expires_only_without_its_primary() -> anyhow::Result<()
     let process = primary(at, &zone(1, 4, 1))?;
     let copy = secondary(&[at], "")?;
     await_address(&copy, 1)?;
-    // It does not change for longer than EXPIRE.
+    // The zone stays unchanged for longer than EXPIRE.
     let begin = clock();
     while begin.elapsed() < Duration::from_secs(8) {
         let response = copy.udp().query("www.example.org", RecordType::A)?;
@@ -291,7 +291,7 @@ fn timing_secondary_zone_expires_only_without_its_primary() -> anyhow::Result<()
     };
     wait_for(is_gone).with_context(|| copy.output())?;
     copy.process().wait_for_line("zone has expired")?;
-    // It comes back with the primary, though nothing is newer.
+    // The zone is served again when the primary returns, even with the same serial.
     let _process = primary(at, &zone(1, 4, 1))?;
     let is_back = || await_address(&copy, 1).ok();
     (0..3)
@@ -299,8 +299,8 @@ fn timing_secondary_zone_expires_only_without_its_primary() -> anyhow::Result<()
         .with_context(|| copy.output())
 }
 
-/// Tells a server that `example.org` has changed, from an address. Gives the flags and the
-/// code of its answer.
+/// Sends a NOTIFY for `example.org` from the address `from`. Returns the two flag bytes of the
+/// response, including the rcode.
 fn notify(server: &DnsServer, from: &str) -> anyhow::Result<[u8; 2]> {
     let socket = std::net::UdpSocket::bind((from, 0))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -322,7 +322,7 @@ fn timing_failed_refresh_after_notify_is_retried() -> anyhow::Result<()> {
     let copy = secondary(&[at], "")?;
     await_address(&copy, 1)?;
     drop(process);
-    // REFUSED to strangers, whom nobody heeds.
+    // A NOTIFY from an unknown address is refused and has no effect.
     assert_eq!(notify(&copy, "127.0.0.7")?, [0xa0, 5]);
     ensure!(
         !copy.output().contains("cannot transfer zone"),
@@ -337,7 +337,7 @@ fn timing_failed_refresh_after_notify_is_retried() -> anyhow::Result<()> {
     (0..3)
         .find_map(|_| is_there())
         .with_context(|| copy.output())?;
-    // Without a copy there is nobody to take notice.
+    // A server without secondary zones answers NOTIMP.
     let other = DnsServer::start("example.org:PORT {\n whoami\n}\n")?;
     assert_eq!(notify(&other, "127.0.0.1")?, [0xa0, 4]);
     Ok(())
@@ -376,7 +376,7 @@ fn stored_zone_is_served_without_the_primary() -> anyhow::Result<()> {
     drop((copy, process));
     let copy = secondary(&[at], &line)?;
     await_address(&copy, 7)?;
-    // And not for longer than EXPIRE.
+    // The stored zone is not served for longer than EXPIRE.
     drop(copy);
     let text = std::fs::read_to_string(&file)?;
     let (before, after) = text.split_once("; confirmed ").context("the time")?;
@@ -436,7 +436,7 @@ fn reload_that_changes_the_key_or_primary_keeps_the_zone() -> anyhow::Result<()>
         let response = copy.udp().query("www.example.org", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["192.0.2.7"]), "{to}");
     }
-    // The serials of the old primary say nothing about the new one.
+    // Serials of the old primary are not compared with those of the new one.
     let _process = primary(new, &zone(1, 86400, 1))?;
     notify(&copy, "127.0.0.1")?;
     await_address(&copy, 1)

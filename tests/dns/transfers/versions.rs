@@ -1,4 +1,4 @@
-//! How often secondaries hear of versions, and the serials after a restart.
+//! Tests of NOTIFY frequency and of serials after a restart.
 
 use std::net::UdpSocket;
 use std::thread;
@@ -57,7 +57,7 @@ fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> any
             .run(container(&format!("c{number}"), &name));
     }
 
-    // Each version has a second of its own, and the serial follows the clock.
+    // There is at most one version per second, and the serial follows the clock.
     let last = serial_with("n99.example.org")?;
     ensure!(
         (2..=begin.elapsed().as_secs() + 2).contains(&u64::from(last - first)),
@@ -108,7 +108,7 @@ fn timing_a_secondary_follows_a_restart_with_the_clock_an_hour_back() -> anyhow:
     Ok(())
 }
 
-/// Acknowledges all messages until none has come for long. Gives the serial of each NOTIFY.
+/// Acknowledges messages until the socket times out, and returns the serial of each NOTIFY.
 fn collect_notifies(socket: &UdpSocket) -> anyhow::Result<Vec<u32>> {
     socket.set_read_timeout(Some(TEST_TIMEOUT))?;
     let (mut serials, mut buffer) = (Vec::new(), [0; 512]);

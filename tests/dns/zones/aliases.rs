@@ -1,4 +1,4 @@
-//! Aliases whose targets only upstreams know.
+//! Tests of aliases whose targets are resolved by upstreams.
 
 use anyhow::Context as _;
 use hickory_proto::rr::RecordType;

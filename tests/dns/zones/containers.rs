@@ -1,4 +1,5 @@
-//! Names of containers and hosts files in zones: RRset by RRset, at once, in versions.
+//! Tests of how names from containers and hosts files are merged into zones, RRset by RRset, and
+//! how that changes the serial.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use crate::dns::server::DnsServer;
 use crate::docker::fake::FakeEngine;
 use crate::support::portolan;
 
-/// The serial of a zone.
+/// Queries the SOA serial of `zone`.
 fn serial(server: &DnsServer, zone: &str) -> anyhow::Result<u32> {
     let response = server.udp().query(zone, RecordType::SOA)?;
     let soa = response.answers.first().context("a SOA")?.data.to_string();
@@ -28,7 +29,7 @@ fn serial(server: &DnsServer, zone: &str) -> anyhow::Result<u32> {
     Ok(serial.parse()?)
 }
 
-/// A server with a zone file and the containers of an engine.
+/// Starts a server that combines a zone directive, a hosts file and the containers of `engine`.
 fn server(engine: &FakeEngine, file: &str, hosts: &str, zone: &str) -> anyhow::Result<DnsServer> {
     let corefile = format!(
         "example.org:PORT 168.192.in-addr.arpa:PORT other.test:PORT {{\n {zone}\n hosts hosts\n \
@@ -54,14 +55,14 @@ fn each_rrset_comes_from_either_the_operator_or_a_container() -> anyhow::Result<
     engine.control().run(container("c1", names));
     await_addresses(&server, "new.example.org", &["192.168.16.61"])?;
     for (name, qtype, expected) in [
-        // A container labelled as the apex hides nothing.
+        // A container labeled with the apex name hides no records.
         ("example.org", RecordType::A, "NoError aa, A, NS, "),
         ("example.org", RecordType::MX, "NoError aa, MX, NS, "),
         ("example.org", RecordType::NS, "NoError aa, NS, , A"),
         ("text.example.org", RecordType::TXT, "NoError aa, TXT, NS, "),
         ("text.example.org", RecordType::A, "NoError aa, A, NS, "),
         ("www.example.org", RecordType::AAAA, "NoError aa, , SOA, "),
-        // What is above a name exists.
+        // An empty non-terminal exists.
         ("b.example.org", RecordType::A, "NoError aa, , SOA, "),
         ("c.b.example.org", RecordType::A, "NXDomain aa, , SOA, "),
         ("x.sub.example.org", RecordType::A, "NoError, , NS, A"),
@@ -91,7 +92,7 @@ fn each_rrset_comes_from_either_the_operator_or_a_container() -> anyhow::Result<
         .process()
         .wait_for_line("name is hidden by the zone")?;
     ensure!(hidden.contains("x.sub.example.org"), "{hidden}");
-    // A name goes with its container, and the file has its own back.
+    // Removing the container removes its names and uncovers the file's records.
     engine.control().destroy("c1");
     wait_for(|| {
         let response = server.udp().query("new.example.org", RecordType::A).ok()?;
@@ -173,7 +174,7 @@ fn zone_is_synthesized_from_local_names() -> anyhow::Result<()> {
         let response = server.udp().query(name, qtype)?;
         assert_eq!(summarize(&response), expected, "{name} {qtype}");
     }
-    // The first version comes when all containers are known.
+    // The first version is created once all containers are known.
     wait_for(|| {
         serial(&server, "example.org")
             .ok()
@@ -215,7 +216,7 @@ fn timing_many_changes_are_coalesced_into_few_versions() -> anyhow::Result<()> {
         pause(Duration::from_millis(50));
     }
     let seconds = begin.elapsed().as_secs();
-    // The last one follows within a second.
+    // The last version follows within a second.
     let last = *serials.last().context("one")?;
     pause(Duration::from_millis(1_100));
     serials.insert(serial(&server, "example.org")?);
@@ -226,7 +227,7 @@ fn timing_many_changes_are_coalesced_into_few_versions() -> anyhow::Result<()> {
     ensure!(serials.len() > 3, "{serials:?}");
     ensure!(serial(&server, "example.org")? >= last);
     ensure!(slowest < Duration::from_secs(1), "{slowest:?}");
-    // A reload keeps the serial, for the content is the same.
+    // A reload keeps the serial because the contents are unchanged.
     let before = serial(&server, "example.org")?;
     server.process().signal(nix::sys::signal::Signal::SIGHUP)?;
     server.process().wait_for_line("eload")?;

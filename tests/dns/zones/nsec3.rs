@@ -1,4 +1,5 @@
-//! Zones that were signed elsewhere with NSEC3: Unbound must judge Portolan's answers as BIND's.
+//! Tests of zones that were signed elsewhere with NSEC3. Unbound must validate Portolan's answers
+//! as it validates BIND's.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -186,7 +187,8 @@ fn sign(key: &DnssecKeyFiles, text: &str, options: &[&str], salt: &str) -> anyho
     Ok(fs::read_to_string(key.directory.path().join("signed"))?)
 }
 
-/// Waits until a server has a serial, and returns what a new Unbound makes of its answers.
+/// Waits until `server` has `serial`, and returns a fresh Unbound's validation result for each test
+/// query.
 fn verdicts(server: SocketAddr, serial: u32, key: &DnssecKeyFiles) -> anyhow::Result<Vec<String>> {
     let has_serial = || {
         let response = DnsClient::udp(server)
@@ -196,7 +198,7 @@ fn verdicts(server: SocketAddr, serial: u32, key: &DnssecKeyFiles) -> anyhow::Re
             .then_some(())
     };
     wait_for(has_serial).with_context(|| format!("{server} lacks the serial {serial}"))?;
-    // Each verdict is to come from the server's own response, and not from the cache.
+    // Each result must come from the server's response, not from Unbound's cache.
     let options = "aggressive-nsec: no\nharden-below-nxdomain: no\ntrust-anchor-signaling: no\n";
     let unbound = Unbound::validating_with(server, &[key.ds()?], options)?;
     let questions = NAMES

@@ -1,4 +1,4 @@
-//! Building the image without a registry.
+//! Builds the container image without a registry.
 
 use std::fs;
 use std::path::Path;
@@ -11,20 +11,16 @@ use tempfile::TempDir;
 use super::super::engine::DockerEngine;
 use crate::support::skip;
 
-/// An image that was built.
+/// A locally built Portolan image that is removed on drop.
 #[derive(Clone, Debug)]
 pub(super) struct BuiltImage {
-    /// Its name.
     name: String,
-    /// Where it is.
     engine: DockerEngine,
 }
 
-// === impl Image ===
-
 impl BuiltImage {
-    /// Builds the target `prebuilt` of the Dockerfile; nothing if there is no
-    /// binary for it, which is said.
+    /// Builds the Dockerfile's `prebuilt` target. Returns `None`, after printing a notice, if
+    /// `dist/portolan` does not exist.
     pub(super) fn build(engine: &DockerEngine) -> anyhow::Result<Option<Self>> {
         let source = Path::new(env!("CARGO_MANIFEST_DIR"));
         let binary = source.join("dist/portolan");
@@ -70,12 +66,11 @@ impl BuiltImage {
         }))
     }
 
-    /// Its name.
     pub(super) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Takes it to another engine.
+    /// Copies the image to another engine.
     pub(super) fn copy_to(&self, other: &DockerEngine) -> anyhow::Result<()> {
         let directory = TempDir::new()?;
         let archive = directory.path().join("image.tar");
@@ -85,18 +80,18 @@ impl BuiltImage {
         other.docker(&["load", "--input", archive]).map(drop)
     }
 
-    /// Its size in octets.
+    /// Returns the image size in bytes.
     pub(super) fn size(&self) -> anyhow::Result<u64> {
         Ok(self.inspect("{{.Size}}")?.parse()?)
     }
 
-    /// What a file in it says.
+    /// Returns the contents of a file in the image.
     pub(super) fn read(&self, path: &str) -> anyhow::Result<String> {
         let program = ["run", "--rm", "--entrypoint", "/bin/busybox", &self.name];
         self.engine.docker(&[&program[..], &["cat", path]].concat())
     }
 
-    /// What the engine knows of it.
+    /// Returns the output of `docker image inspect --format`.
     pub(super) fn inspect(&self, format: &str) -> anyhow::Result<String> {
         let arguments = ["image", "inspect", "--format", format, &self.name];
         Ok(self.engine.docker(&arguments)?.trim().to_owned())
@@ -109,8 +104,7 @@ impl Drop for BuiltImage {
     }
 }
 
-/// Makes the stand-in for the base images: this machine's static busybox, and
-/// the certificates of authorities that it trusts.
+/// Imports a substitute for the base images, made of the machine's static busybox and CA bundle.
 fn import_base(engine: &DockerEngine) -> anyhow::Result<&'static str> {
     engine.import(BASE, |root| {
         let certificates = root.join("etc/ssl/certs");
@@ -122,5 +116,5 @@ fn import_base(engine: &DockerEngine) -> anyhow::Result<&'static str> {
     Ok(BASE)
 }
 
-/// Name of the stand-in.
+/// The name of the substitute base image.
 const BASE: &str = "portolan-test-base:2";

@@ -1,7 +1,6 @@
-//! The files of a cluster as people write them first, on two hosts with the
-//! addresses that are in them. The first host has them as they stand, but for
-//! `build: .`, which is the image here; the second has its own address and
-//! name, and the first as its seed.
+//! Tests of a typical first cluster setup on two simulated hosts that have the addresses used in
+//! its files. The first host uses the files unchanged, except that the image replaces `build: .`.
+//! The second has its own address and name, and the first host as its seed.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -19,7 +18,6 @@ use super::super::upstream::PublicUpstream;
 use super::build::BuiltImage;
 use super::project::write_world_readable;
 
-/// The compose file.
 const COMPOSE: &str = "\
 services:
   coredns-node1:
@@ -38,7 +36,7 @@ services:
       - ./Corefile:/etc/coredns/Corefile:ro
 ";
 
-/// The Corefile beside it. The third host is not there.
+/// The Corefile. Its third seed does not exist.
 const COREFILE: &str = "\
 .:54 {
     docker-cluster {
@@ -65,13 +63,12 @@ const COREFILE: &str = "\
 }
 ";
 
-/// The hosts.
 const HOSTS: [&str; 2] = ["192.168.16.61", "192.168.16.62"];
 
-/// The router; it has the upstreams behind it.
+/// The default gateway, which also hosts the fake upstreams.
 const ROUTER: &str = "192.168.16.1";
 
-/// The upstreams.
+/// The upstream addresses, which are simulated inside the test network.
 const UPSTREAMS: [&str; 2] = ["8.8.8.8", "1.1.1.1"];
 
 #[test]
@@ -82,7 +79,7 @@ fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
     let [one, two] = fixture.up(|text| text.to_owned())?;
     fixture.ensure_shared()?;
     for host in HOSTS {
-        // A name that nobody has is asked for upstream, over TCP too.
+        // Unknown names are forwarded, also over TCP.
         fixture
             .site
             .await_answer(host, "www.example.org", &outside())?;
@@ -98,7 +95,7 @@ fn typical_cluster_files_share_the_names_of_two_hosts() -> anyhow::Result<()> {
         let output = String::from_utf8(fixture.site.dig(&query)?.stdout)?;
         ensure!(output.trim() == outside(), "{host}: {output}");
     }
-    // A host that is shut down takes its names along, and no others.
+    // Shutting a host down withdraws only its own names.
     let _first = fixture.named(0, "first.example.org")?;
     let _second = fixture.named(1, "second.example.org")?;
     fixture.await_everywhere("first.example.org", HOSTS[0])?;
@@ -119,9 +116,9 @@ fn two_hosts_that_were_given_no_node_name_share_names() -> anyhow::Result<()> {
     projects.iter().try_for_each(MachineProject::down)
 }
 
-/// The default is the name of the host then, which these two have in common.
-/// They are fresh hosts: where a container had the port before, the kernel goes
-/// on sending it what comes from a member that never falls silent.
+/// The node name defaults to the host name, which is the same on both hosts. The hosts must be
+/// fresh: if a container published the port before, the kernel keeps routing an active member's
+/// packets to it.
 #[test]
 fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Result<()> {
     let Some(fixture) = ClusterFixture::start()? else {
@@ -136,7 +133,7 @@ fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Res
                 .contains("two members have the same name")
                 .then_some(())
         };
-        // Only after both have been there for ten seconds.
+        // The warning appears only after both members have run for ten seconds.
         let found = (0..3).find_map(|_| wait_for(has_warning));
         found.with_context(|| format!("{:?}", logs(project.machine)))?;
         project.down()?;
@@ -144,28 +141,24 @@ fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Res
     Ok(())
 }
 
-/// The hosts, and what is around them.
+/// Two simulated Docker hosts with a router and fake upstreams.
 struct ClusterFixture {
-    /// Servers of the outside.
     _upstreams: Vec<PublicUpstream>,
-    /// The hosts, and a client, which is the router too.
+    /// The hosts, and a client that is also the router.
     site: SimulatedLan,
-    /// What they run.
     image: BuiltImage,
 }
 
-/// A compose file at work.
+/// A Compose project that is running on a simulated machine.
 struct MachineProject<'a> {
-    /// Where it runs.
     machine: &'a SimulatedHost,
-    /// Where the file is, and the Corefile.
+    /// The directory with the Compose file and the Corefile.
     directory: TempDir,
 }
 
-// === impl Home ===
-
 impl ClusterFixture {
-    /// Starts it; nothing where something is missing, which is said.
+    /// Sets up the hosts and upstreams. Returns `None`, after printing a notice, if a prerequisite
+    /// is missing.
     fn start() -> anyhow::Result<Option<Self>> {
         let Some((site, image)) = super::machines(HOSTS.len())? else {
             return Ok(None);
@@ -191,7 +184,7 @@ impl ClusterFixture {
         }))
     }
 
-    /// Brings both hosts' files up, changed like this, and waits until the
+    /// Starts the project on both hosts, with `change` applied to its files, and waits until the
     /// servers are healthy.
     fn up(&self, change: impl Fn(&str) -> String) -> anyhow::Result<[MachineProject<'_>; 2]> {
         let [one, two] = [0, 1].map(|number| {
@@ -221,15 +214,15 @@ impl ClusterFixture {
         Ok(projects)
     }
 
-    /// Runs a container with a name on a host.
+    /// Runs a container labeled with `name` on a host.
     fn named(&self, host: usize, name: &str) -> anyhow::Result<TestContainer> {
         self.site.machines[host]
             .engine()
             .run_labelled(&[("coredns.host.name", name)])
     }
 
-    /// Waits until a host answers a name with this; else shows what both
-    /// servers wrote.
+    /// Waits until `host` answers `name` with `expected`. The error includes the logs of both
+    /// servers.
     fn await_answer(&self, host: &str, name: &str, expected: &str) -> anyhow::Result<()> {
         let answer = self.site.await_answer(host, name, expected);
         answer.with_context(|| {
@@ -238,42 +231,39 @@ impl ClusterFixture {
         })
     }
 
-    /// Waits until both hosts answer a name with this.
+    /// Waits until both hosts answer `name` with `expected`.
     fn await_everywhere(&self, name: &str, expected: &str) -> anyhow::Result<()> {
         HOSTS
             .into_iter()
             .try_for_each(|host| self.await_answer(host, name, expected))
     }
 
-    /// Makes sure that the names of either host come and go at both.
+    /// Checks that each host's names appear and disappear on both hosts.
     fn ensure_shared(&self) -> anyhow::Result<()> {
         for (number, host) in HOSTS.into_iter().enumerate() {
             let name = format!("app{number}.example.org");
             let app = self.named(number, &name)?;
             self.await_everywhere(&name, host)?;
             app.stop()?;
-            // Then it is a name like any other of the outside.
+            // The name is now forwarded like any other.
             self.await_everywhere(&name, &outside())?;
         }
         Ok(())
     }
 }
 
-// === impl Project ===
-
 impl MachineProject<'_> {
-    /// Takes it down.
     fn down(&self) -> anyhow::Result<()> {
         self.compose(&["down"])
     }
 
-    /// Runs a command of compose.
+    /// Runs `docker-compose` for this project.
     fn compose(&self, arguments: &[&str]) -> anyhow::Result<()> {
         self.machine.compose(self.directory.path(), &[], arguments)
     }
 }
 
-/// The container of the compose file on a machine.
+/// Returns the ID of the only Compose container on a machine.
 fn server(machine: &SimulatedHost) -> anyhow::Result<String> {
     let filter = "label=com.docker.compose.service";
     let arguments = ["ps", "--all", "--quiet", "--filter", filter];
@@ -282,12 +272,12 @@ fn server(machine: &SimulatedHost) -> anyhow::Result<String> {
     Ok(ids)
 }
 
-/// What it wrote.
+/// Returns the logs of the server on a machine.
 fn logs(machine: &SimulatedHost) -> anyhow::Result<String> {
     machine.engine().docker(&["logs", &server(machine)?])
 }
 
-/// A file of the first host, made one of the second.
+/// Converts a file of the first host into the one for the second host.
 fn for_second_host(text: &str) -> String {
     let [one, two] = HOSTS;
     text.replace(one, "FIRST")
@@ -297,19 +287,18 @@ fn for_second_host(text: &str) -> String {
         .replace("node-1", "node-2")
 }
 
-/// A file without the name of the node.
+/// Removes the node name from a file.
 fn without_name(text: &str) -> String {
     without(text, &["NODE_NAME", "node_name"])
 }
 
-/// A compose file in the network of the host, which publishes nothing; a
-/// Corefile as it is.
+/// Switches a Compose file from published ports to host networking. A Corefile is left unchanged.
 fn in_host_network(text: &str) -> String {
     let text = without(text, &["/udp\"", "/tcp\""]);
     text.replace("ports:", "network_mode: host")
 }
 
-/// A text without the lines that have one of these in them.
+/// Removes the lines that contain any of `words`.
 fn without(text: &str, words: &[&str]) -> String {
     text.lines()
         .filter(|line| !words.iter().any(|word| line.contains(word)))
@@ -317,12 +306,12 @@ fn without(text: &str, words: &[&str]) -> String {
         .collect()
 }
 
-/// What the upstreams say about every name.
+/// Returns the address that the upstreams give for every name.
 fn outside() -> String {
     OUTSIDE.to_string()
 }
 
-/// Runs `ip` in the network that the thread is in.
+/// Runs `ip` in the current thread's network namespace.
 fn ip(arguments: &str) -> anyhow::Result<()> {
     let output = Command::new("ip")
         .args(arguments.split(' '))

@@ -1,5 +1,5 @@
-//! Joyride's own compose files, with another `image:` and no other change, on
-//! machines of their own: its ports, its names, its addresses.
+//! Tests of Joyride's own Compose files with only `image:` changed. They run on simulated machines,
+//! so that ports, names and addresses can stay the same.
 
 use std::fs;
 use std::path::Path;
@@ -17,8 +17,7 @@ use super::super::machine::SimulatedHost;
 use super::super::machine::ensure_silence;
 use super::build::BuiltImage;
 
-/// The compose file of one host. The mount of Traefik's files is what it has as
-/// a comment, to be uncommented.
+/// Joyride's single-host Compose file, with the optional mount of Traefik's files enabled.
 const SINGLE: &str = "\
 services:
   coredns:
@@ -44,9 +43,8 @@ services:
     logging: {driver: json-file, options: {max-size: 10m, max-file: '3'}}
 ";
 
-/// That of the network of the host, and of a cluster: the address of the host
-/// is found out, members are found by broadcast, and all hosts have one name
-/// unless somebody gives them others.
+/// Joyride's Compose file for a cluster with host networking. The host address is detected, members
+/// are found by broadcast, and all hosts have the same node name by default.
 const HOST: &str = "\
 services:
   coredns:
@@ -66,8 +64,8 @@ services:
     logging: {driver: json-file, options: {max-size: 10m, max-file: '3'}}
 ";
 
-/// Its test of a cluster: three nodes with one engine. What a node has to be
-/// healthy by is asked at a port that its Corefile does not have.
+/// The Compose file of Joyride's cluster test: three nodes on one engine. Its health check uses a
+/// port that the Corefile does not open.
 const CLUSTER: &str = "\
 services:
   coredns-node1:
@@ -128,7 +126,7 @@ networks:
     ipam: {driver: default, config: [{subnet: 10.10.0.0/24, gateway: 10.10.0.1}]}
 ";
 
-/// The Corefile of one host.
+/// Joyride's single-host Corefile.
 const COREFILE: &str = "\
 .:54 {
     hosts /etc/hosts.d/hosts {
@@ -178,7 +176,7 @@ fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> 
         ("multi-alias.example.com", "10.99.99.3"),
         ("alias1", "10.99.99.3"),
         ("alias2", "10.99.99.3"),
-        // Traefik's file comes after the containers, which do not hide it.
+        // `traefik-externals` runs after `docker-cluster`, which must not hide its names.
         ("first.example.com", host),
     ] {
         site.await_answer(host, name, address)?;
@@ -198,7 +196,7 @@ fn the_compose_file_of_one_host_runs_with_another_image() -> anyhow::Result<()> 
     ensure!(site.fetch(&format!("http://{host}:5454/health"))? == "OK");
     let metrics = site.fetch(&format!("http://{host}:9153/metrics"))?;
     ensure!(metrics.contains("coredns_dns_requests_total"), "{metrics}");
-    // The engine asks for the first time after the file's ten seconds.
+    // The first health check runs after the file's interval of ten seconds.
     machine.await_healthy("coredns-docker-cluster")?;
     let failed = "{{range .State.Health.Log}}{{if .ExitCode}}{{.Output}}{{end}}{{end}}";
     let failed = machine.inspect("coredns-docker-cluster", failed)?;
@@ -224,7 +222,7 @@ fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Res
     }
     let [one, two] = [&site.machines[0], &site.machines[1]].map(SimulatedHost::address);
     for at in [one, two] {
-        // The same name on both hosts is no obstacle, as it was for Joyride.
+        // Unlike in Joyride, the hosts may have the same node name.
         site.await_answer(at, "one.example.com", one)?;
         site.await_answer(at, "two.example.com", two)?;
         site.await_answer(at, "nas-alias", "10.99.99.2")?;
@@ -235,7 +233,7 @@ fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Res
         let version = site.fetch(&format!("http://{at}:8081/version"))?;
         ensure!(version.contains("\"git_commit\":\""), "{version}");
     }
-    // What was at a host that is shut down is gone, the rest stays.
+    // Shutting a host down withdraws only its own names.
     site.machines[0].compose(files.path(), &[], &["down"])?;
     site.await_answer(two, "both.example.com", two)?;
     site.await_answer(two, "two.example.com", two)?;
@@ -256,12 +254,12 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
     let files = JoyrideFiles::new(&image, CLUSTER)?;
     let nodes = ["coredns-node1", "coredns-node2", "coredns-node3"];
     for node in nodes {
-        // By itself: the condition that it waits for can never be met.
+        // Use `--no-deps`, because the health condition can never be met.
         let up = ["up", "--detach", "--no-deps", node];
         machine.compose(files.path(), &[], &up)?;
     }
     let _app = run_labeled_container(machine, "coredns.host.name", "app-from-node1.example.com")?;
-    // Started later: where it is known from everywhere, so is the other.
+    // This container starts later, so once its name has spread, so has the first one.
     let _later = run_labeled_container(machine, "coredns.host.name", "later.example.com")?;
     let servers = ["10.10.0.11", "10.10.0.12", "10.10.0.13"];
     let ask = |server: &str, name: &str| -> anyhow::Result<String> {
@@ -293,16 +291,13 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
     machine.compose(files.path(), &[], &["down"])
 }
 
-/// A directory of Joyride's.
+/// A temporary copy of the files in Joyride's repository.
 struct JoyrideFiles {
-    /// Where it is.
     directory: TempDir,
 }
 
-// === impl Files ===
-
 impl JoyrideFiles {
-    /// Writes what a compose file needs beside it.
+    /// Writes the Compose file and the files that it mounts.
     fn new(image: &BuiltImage, compose: &str) -> anyhow::Result<Self> {
         let files = Self {
             directory: TempDir::new()?,
@@ -320,18 +315,16 @@ impl JoyrideFiles {
         Ok(files)
     }
 
-    /// Where they are.
     fn path(&self) -> &Path {
         self.directory.path()
     }
 
-    /// Writes a file that everybody may read.
+    /// Writes a world-readable file.
     fn write(&self, path: &str, text: &str) -> anyhow::Result<()> {
         super::project::write_world_readable(self.path(), path, text)
     }
 }
 
-/// Runs a container with a label on a machine.
 fn run_labeled_container(
     machine: &SimulatedHost,
     label: &str,
@@ -340,19 +333,19 @@ fn run_labeled_container(
     machine.engine().run_labelled(&[(label, names)])
 }
 
-/// What dig is told to ask for a name that nobody has.
+/// Returns dig arguments for a query that is expected to time out.
 fn unknown(server: &str, name: &str, transport: &str) -> [String; 7] {
     let server = format!("@{server}");
     let server: &str = &server;
     [server, "-p", "54", "+tries=1", "+time=2", transport, name].map(str::to_owned)
 }
 
-/// A file of Traefik's with one name below `example.com`.
+/// Returns a Traefik file with one router for `label.example.com`.
 fn rule(label: &str) -> String {
     format!("http:\n  routers:\n    r:\n      rule: Host(`{label}.example.com`)\n")
 }
 
-/// What containers wrote.
+/// Returns the last 20 log lines of each container.
 fn logs(machine: &SimulatedHost, containers: &[&str]) -> Vec<String> {
     let logs = |name: &&str| machine.engine().docker(&["logs", "--tail", "20", name]);
     containers.iter().flat_map(logs).collect()

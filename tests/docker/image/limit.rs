@@ -1,4 +1,4 @@
-//! The image in 50 MB, under everything that takes memory at once.
+//! Tests the image under a 50 MB memory limit with all memory-intensive loads at once.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -32,7 +32,7 @@ use super::project::ImageProject;
 use super::ready;
 use super::report;
 
-/// In the network of the host: the upstream is there as well.
+/// A Compose file with host networking, so that the server can reach the fake upstream.
 const COMPOSE: &str = "\
 services:
   portolan:
@@ -49,7 +49,6 @@ services:
       disable: true
 ";
 
-/// Its Corefile.
 const COREFILE: &str = "\
 .:PORT {
     bind 127.86.3.1
@@ -63,26 +62,26 @@ const COREFILE: &str = "\
 }
 ";
 
-/// What the engine calls that limit.
+/// The memory limit in bytes, as `docker inspect` reports it.
 const LIMIT: &str = "52428800";
 
-/// How long all of it goes on.
+/// The duration of the load.
 const DURATION: Duration = Duration::from_secs(20);
 
-/// Queries a second for names that nobody asked for before.
+/// The rate of queries for new names, per second.
 const RATE: u32 = 2_000;
 
-/// Connections that say nothing.
+/// The number of idle connections.
 const IDLE: usize = 250;
 
-/// Clients that ask for large answers and do not take them.
+/// The number of clients that request large answers and never read them.
 const STALLED_CLIENTS: usize = 40;
 
-/// Queries of each of these at a time.
+/// The number of queries that each stalled client pipelines.
 const PIPELINED: usize = 128;
 
-/// An answer of 60,000 octets over TCP, of which the names that begin with
-/// `large` have one; silence about those that begin with `void`.
+/// The upstream's script: names that start with `large` get about 60,000 bytes over TCP, and names
+/// that start with `void` get no response.
 fn respond(query: &ReceivedQuery) -> UpstreamAction {
     let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
     let name = query.qname.to_string();
@@ -143,7 +142,7 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
             });
         }
         for kind in ["n", "void"] {
-            // What the upstream says nothing to waits for three seconds.
+            // Queries for `void` names wait for three seconds.
             let plan = LoadPlan {
                 names: (0..60_000).map(|n| format!("{kind}{n}.test")).collect(),
                 ..LoadPlan::new("", RATE, DURATION)
@@ -172,7 +171,7 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
         project.resident_kib()?,
         upstream.count(),
     ));
-    // The very same process, and nothing of it killed.
+    // The process was neither restarted nor OOM-killed.
     let now = project.inspect("{{.State.StartedAt}} {{.State.Pid}}")?;
     ensure!(now == begun, "{begun}, then {now}\n{}", project.logs()?);
     ensure!(
@@ -180,9 +179,9 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
         "killed"
     );
     ensure!(large > 0, "no large answer came");
-    // A datagram may be dropped where so many come at once.
+    // A few datagrams may be dropped under this load.
     ensure!(local * 100 >= sent * 90, "local names: {local} of {sent}");
-    // It has not forgotten how to do all that.
+    // The server still works afterwards.
     project.await_addresses("after.test", &["192.0.2.1"])?;
     let query = Query::new("large1.after.test", RecordType::A);
     ensure!(
@@ -192,8 +191,7 @@ fn fifty_megabytes_suffice_under_every_load_at_once() -> anyhow::Result<()> {
     project.stop()
 }
 
-/// Asks for many large answers on one connection and takes none, again and
-/// again.
+/// Repeatedly connects, requests many large answers and does not read them.
 fn run_stalled_client(addr: SocketAddr, number: usize, done: &AtomicBool) {
     for round in 0.. {
         let Ok(mut stream) = TcpStream::connect(addr) else {

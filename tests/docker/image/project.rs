@@ -1,4 +1,4 @@
-//! A compose file at work.
+//! A running Compose project that uses the built image.
 
 use std::fs;
 use std::fs::Permissions;
@@ -23,26 +23,22 @@ use super::super::server::addresses;
 use super::super::server::ips;
 use super::build::BuiltImage;
 
-/// A project of one container, taken down in the end.
+/// A single-container Compose project that is taken down on drop.
 #[derive(Debug)]
 pub(super) struct ImageProject {
-    /// Its directory.
     directory: TempDir,
-    /// Name of the project and of the container.
+    /// The name of both the project and the container.
     name: String,
-    /// Where it runs.
     engine: DockerEngine,
-    /// When it was told to start.
+    /// The time at which the project was started.
     started_at: std::time::Instant,
-    /// Where it answers, if that is not a port that is published.
+    /// The DNS address, or `None` to use the published port.
     dns: Option<SocketAddr>,
 }
 
-// === impl Project ===
-
 impl ImageProject {
-    /// Brings a compose file up, with files beside it. In it, `IMAGE` and
-    /// `PROJECT` stand for names.
+    /// Starts a Compose file with `files` next to it. `IMAGE` and `PROJECT` in it are replaced with
+    /// the image and project names.
     pub(super) fn up(
         engine: &DockerEngine,
         image: &BuiltImage,
@@ -69,53 +65,51 @@ impl ImageProject {
         Ok(project)
     }
 
-    /// The same, which is asked at this address.
+    /// Sets the DNS address to use instead of the published port.
     pub(super) fn at(self, dns: &str) -> anyhow::Result<Self> {
         let mut project = self;
         project.dns = Some(dns.parse()?);
         Ok(project)
     }
 
-    /// Writes a file that everybody may read.
+    /// Writes a world-readable file.
     pub(super) fn write(&self, path: &str, text: &str) -> anyhow::Result<()> {
         write_world_readable(self.directory.path(), path, text)
     }
 
-    /// Its name.
     pub(super) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Asks over UDP.
+    /// Returns a UDP client.
     pub(super) fn udp(&self) -> anyhow::Result<DnsClient> {
         Ok(DnsClient::udp(self.dns("54/udp")?))
     }
 
-    /// Asks over TCP.
+    /// Returns a TCP client.
     pub(super) fn tcp(&self) -> anyhow::Result<DnsClient> {
         Ok(DnsClient::tcp(self.dns("54/tcp")?))
     }
 
-    /// Runs a command of docker.
+    /// Runs a `docker` command.
     pub(super) fn docker(&self, arguments: &[&str]) -> anyhow::Result<String> {
         self.engine.docker(arguments)
     }
 
-    /// Runs a program in the container.
     pub(super) fn exec(&self, command: &[&str]) -> anyhow::Result<String> {
         self.docker(&[&["exec", &self.name], command].concat())
     }
 
-    /// Everything it wrote.
+    /// Returns the container's stdout and stderr.
     pub(super) fn logs(&self) -> anyhow::Result<String> {
         let output = Command::new("docker").args(["logs", &self.name]).output()?;
         let text = |octets: &[u8]| String::from_utf8_lossy(octets).into_owned();
         Ok(text(&output.stdout) + &text(&output.stderr))
     }
 
-    /// Waits until the engine calls it healthy; how long that took.
+    /// Waits until Docker reports the container as healthy, and returns the time since the start.
     pub(super) fn await_healthy(&self) -> anyhow::Result<Duration> {
-        // Longer than a test waits as a rule: the engine asks in its own time.
+        // Wait longer than usual, because health checks run at Docker's own interval.
         for _ in 0..300 {
             if self.inspect("{{.State.Health.Status}}")? == "healthy" {
                 return Ok(self.started_at.elapsed());
@@ -129,7 +123,7 @@ impl ImageProject {
         )
     }
 
-    /// Waits until a name has these addresses.
+    /// Waits until `name` resolves to `expected`.
     pub(super) fn await_addresses(&self, name: &str, expected: &[&str]) -> anyhow::Result<()> {
         let expected: Vec<IpAddr> = ips(expected)?;
         let found = wait_for(|| {
@@ -144,8 +138,8 @@ impl ImageProject {
         })
     }
 
-    /// Checks that every thread is an ordinary user with no more than the right
-    /// to low ports, and that there is no way back.
+    /// Checks that every thread runs as user 1000, with no capability but `NET_BIND_SERVICE` and
+    /// with `no_new_privs` set.
     pub(super) fn ensure_unprivileged(&self) -> anyhow::Result<()> {
         const NET_BIND_SERVICE: u64 = 1 << 10;
         let tasks = format!("/proc/{}/task", self.pid()?);
@@ -168,7 +162,7 @@ impl ImageProject {
         Ok(())
     }
 
-    /// How long after the container's start the banner was complete.
+    /// Returns the time from the container's start to the startup banner.
     pub(super) fn start_time(&self) -> anyhow::Result<Duration> {
         let started = self.inspect("{{.State.StartedAt}}")?;
         let logs = self.docker(&["logs", "--timestamps", &self.name])?;
@@ -180,7 +174,6 @@ impl ImageProject {
         Ok(time_of_day(stamp)?.saturating_sub(time_of_day(&started)?))
     }
 
-    /// Resident memory in KiB.
     pub(super) fn resident_kib(&self) -> anyhow::Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -188,8 +181,8 @@ impl ImageProject {
         Ok(value.trim_end_matches(" kB").parse()?)
     }
 
-    /// The most memory that the container ever had, in KiB, as its control
-    /// group counts; nothing where the kernel keeps no such figure.
+    /// Returns the peak memory use of the container's cgroup in KiB, or `None` if the kernel does
+    /// not report it.
     pub(super) fn peak_kib(&self) -> Option<u64> {
         let groups = fs::read_to_string(format!("/proc/{}/cgroup", self.pid().ok()?)).ok()?;
         groups.lines().find_map(|line| {
@@ -205,7 +198,7 @@ impl ImageProject {
         })
     }
 
-    /// Stops it; it has to end by itself.
+    /// Stops the container and checks that it exits with code 0.
     pub(super) fn stop(&self) -> anyhow::Result<()> {
         self.docker(&["stop", "--time", "10", &self.name])?;
         let code = self.inspect("{{.State.ExitCode}}")?;
@@ -213,7 +206,7 @@ impl ImageProject {
         Ok(())
     }
 
-    /// Where it answers: as told, or where the engine has published a port.
+    /// Returns the configured DNS address, or else the address at which Docker published `port`.
     fn dns(&self, port: &str) -> anyhow::Result<SocketAddr> {
         if let Some(dns) = self.dns {
             return Ok(dns);
@@ -226,18 +219,18 @@ impl ImageProject {
         Ok(first.parse()?)
     }
 
-    /// Its process on this machine.
+    /// Returns the host PID of the container's process.
     fn pid(&self) -> anyhow::Result<String> {
         self.inspect("{{.State.Pid}}")
     }
 
-    /// What the engine knows of the container.
+    /// Returns the output of `docker inspect --format` for the container.
     pub(super) fn inspect(&self, format: &str) -> anyhow::Result<String> {
         let answer = self.docker(&["inspect", "--format", format, &self.name])?;
         Ok(answer.trim().to_owned())
     }
 
-    /// Runs a command of compose.
+    /// Runs `docker-compose` for this project.
     fn compose(&self, arguments: &[&str]) -> anyhow::Result<()> {
         let output = Command::new("docker-compose")
             .args(["--project-name", &self.name])
@@ -259,7 +252,7 @@ impl Drop for ImageProject {
     }
 }
 
-/// The time of a stamp such as `2026-01-04T12:00:00.5Z`, since midnight.
+/// Returns the time since midnight of a timestamp such as `2026-01-04T12:00:00.5Z`.
 fn time_of_day(stamp: &str) -> anyhow::Result<Duration> {
     let (_, time) = stamp.split_once('T').context("no time")?;
     let mut parts = time.trim_end_matches('Z').split(':');
@@ -268,7 +261,7 @@ fn time_of_day(stamp: &str) -> anyhow::Result<Duration> {
     Ok(Duration::from_secs_f64(seconds))
 }
 
-/// Writes a file into a directory, and lets everybody read it.
+/// Writes a file below `root` and makes it and its directories world-readable.
 pub(super) fn write_world_readable(root: &Path, path: &str, text: &str) -> anyhow::Result<()> {
     let path = root.join(path);
     let parent = path.parent().unwrap_or(root);

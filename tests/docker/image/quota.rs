@@ -1,4 +1,4 @@
-//! The image on a part of the cores of its host.
+//! Tests of the image under a CPU quota.
 
 use std::fs;
 
@@ -8,8 +8,7 @@ use portolan_testkit::process::free_port;
 use super::project::ImageProject;
 use super::ready;
 
-/// In the network of the host, with a quota of the scheduler's, which is not a
-/// set of cores.
+/// A Compose file with host networking and a CPU quota (not a cpuset).
 const COMPOSE: &str = "\
 services:
   portolan:
@@ -25,7 +24,6 @@ services:
       disable: true
 ";
 
-/// Its Corefile.
 const COREFILE: &str = "\
 .:PORT {
     bind 127.86.4.1
@@ -41,7 +39,7 @@ fn a_quota_of_cores_decides_the_number_of_sockets() -> anyhow::Result<()> {
         return Ok(());
     };
     let cores = std::thread::available_parallelism()?.get();
-    // Parts of a core are none, but for the first.
+    // The quota is rounded down, but to at least one core.
     for (quota, expected) in [("0.5", 1), ("1", 1), ("1.9", 1), ("2", 2)] {
         if expected > cores {
             continue;
@@ -62,12 +60,12 @@ fn a_quota_of_cores_decides_the_number_of_sockets() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// How many threads read UDP sockets.
+/// Counts the threads that read UDP sockets.
 fn readers(project: &ImageProject) -> anyhow::Result<usize> {
     let pid = project.inspect("{{.State.Pid}}")?;
     let mut readers = 0;
     for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-        // One that ends meanwhile reads none.
+        // A thread may exit in the meantime; it is not counted.
         let name = fs::read_to_string(thread?.path().join("comm")).unwrap_or_default();
         readers += usize::from(name.starts_with("udp"));
     }

@@ -1,4 +1,4 @@
-//! The compose files of deploy/, on machines of their own.
+//! Tests of the Compose files in `deploy/`, run on simulated machines.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::super::engine::TestContainer;
 use super::super::machine::SimulatedHost;
 use super::super::machine::SimulatedLan;
 
-/// The image that the files name.
+/// The image name that the files use.
 const NAME: &str = "ghcr.io/portolan-dns/portolan:latest";
 
 #[test]
@@ -26,7 +26,7 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
     let _app = named(machine, "app.example.org")?;
     for (file, variables) in [
         ("single.yml", &[][..]),
-        // The copy of the first release.
+        // The file as it was in the first release.
         ("compose/single.yml", &[]),
         ("host.yml", &[("HOSTIP", "")]),
         (
@@ -38,7 +38,7 @@ fn each_compose_file_of_one_host_answers_for_its_containers() -> anyhow::Result<
         up(machine, directory.path(), file, &variables)?;
         let answer = site.await_answer(host, "app.example.org", host);
         answer.with_context(|| format!("{file}\n{}", logs(machine)))?;
-        // As the runbook looks at a server that was started.
+        // Check the server the way the runbook does.
         let health = site.fetch(&format!("http://{host}:8080/health"))?;
         ensure!(health == "OK", "{file}: {health}");
         down(machine, directory.path(), file, &variables)?;
@@ -81,8 +81,8 @@ fn the_compose_file_of_a_cluster_joins_hosts_by_their_own_addresses() -> anyhow:
     Ok(())
 }
 
-/// Machines with the image, and the files; nothing where something is missing,
-/// which is said.
+/// Starts `count` machines with the image and copies the Compose files. Returns `None`, after
+/// printing a notice, if a prerequisite is missing.
 fn ready(count: usize) -> anyhow::Result<Option<(SimulatedLan, TempDir)>> {
     let Some((site, image)) = super::machines(count)? else {
         return Ok(None);
@@ -107,7 +107,7 @@ fn ready(count: usize) -> anyhow::Result<Option<(SimulatedLan, TempDir)>> {
     Ok(Some((site, directory)))
 }
 
-/// What every file asks for.
+/// Returns the variables that every Compose file requires.
 fn settings(machine: &SimulatedHost) -> anyhow::Result<Vec<(String, String)>> {
     let host = machine.engine().host().to_owned();
     let socket = host.strip_prefix("unix://").map(PathBuf::from);
@@ -118,7 +118,6 @@ fn settings(machine: &SimulatedHost) -> anyhow::Result<Vec<(String, String)>> {
     ]))
 }
 
-/// Variables of one's own.
 fn owned(variables: &[(&str, &str)]) -> Vec<(String, String)> {
     variables
         .iter()
@@ -126,7 +125,7 @@ fn owned(variables: &[(&str, &str)]) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Brings a file up and waits until the server is healthy.
+/// Starts a Compose file and waits until the server is healthy.
 fn up(
     machine: &SimulatedHost,
     directory: &Path,
@@ -140,7 +139,6 @@ fn up(
         .with_context(|| file.to_owned())
 }
 
-/// Takes it down again.
 fn down(
     machine: &SimulatedHost,
     directory: &Path,
@@ -150,7 +148,6 @@ fn down(
     compose(machine, directory, variables, &["-f", file, "down"])
 }
 
-/// Runs docker-compose.
 fn compose(
     machine: &SimulatedHost,
     directory: &Path,
@@ -164,14 +161,14 @@ fn compose(
     machine.compose(directory, &variables, arguments)
 }
 
-/// Runs a container with a name.
+/// Runs a container labeled with `name`.
 fn named(machine: &SimulatedHost, name: &str) -> anyhow::Result<TestContainer> {
     machine
         .engine()
         .run_labelled(&[("joyride.host.name", name)])
 }
 
-/// What the server wrote last.
+/// Returns the server's last 20 log lines.
 fn logs(machine: &SimulatedHost) -> String {
     let logs = machine
         .engine()

@@ -1,5 +1,5 @@
-//! The templates of deploy/templates, checked by their formats and run as their
-//! platforms run them, on a machine without a route out.
+//! Tests that the templates in `deploy/templates` match their formats and run as their platforms
+//! would run them, on a machine with no route out.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -16,13 +16,13 @@ use crate::deploy::python;
 use crate::deploy::python::items;
 use crate::support::portolan;
 
-/// The image that the templates name.
+/// The image name that the templates use.
 const IMAGE: &str = "ghcr.io/portolan-dns/portolan:latest";
 
 /// A line that a user writes into a hosts file.
 const HOSTS: &str = "192.0.2.20 nas.example.org\n";
 
-/// The upstream, which answers 192.0.2.53 to everything.
+/// The Corefile of the upstream, which answers every query with 192.0.2.53.
 const UPSTREAM: &str = ".:5300 {\n erratic {\n drop 0\n }\n}\n";
 
 #[test]
@@ -53,7 +53,7 @@ fn each_template_keeps_to_its_format_and_gives_a_working_server() -> anyhow::Res
     Ok(())
 }
 
-/// Fills in the form of an app, starts it, and asks for each kind of name.
+/// Fills in an app's settings, starts it, and queries each kind of name.
 fn try_app(site: &SimulatedLan, mut app: Value, data: &Path, upstream: &str) -> anyhow::Result<()> {
     for (name, value) in [
         ("DOMAIN", "lab.example"),
@@ -139,7 +139,6 @@ fn fetch(site: &SimulatedLan, app: &Value, path: &str) -> anyhow::Result<String>
     site.fetch(&format!("http://{host}:{}/{path}", app["console"]))
 }
 
-/// The text of a string.
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }

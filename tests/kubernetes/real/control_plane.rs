@@ -1,4 +1,4 @@
-//! etcd and kube-apiserver, as found in `PATH`, with certificates of their own.
+//! Runs etcd and kube-apiserver from `PATH`, with generated certificates.
 
 use std::fs;
 use std::process::Command;
@@ -10,22 +10,22 @@ use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, p
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A control plane without controllers.
+/// A Kubernetes control plane with only etcd and an API server, and no controllers.
 pub(super) struct ControlPlane {
-    /// The API server, while it runs.
+    /// The API server process, or `None` while it is stopped.
     server: Option<TestProcess>,
-    /// Its port.
+    /// The API server's port.
     port: u16,
-    /// Its store, and the URL of that.
+    /// The etcd process and its client URL.
     etcd: (TestProcess, String),
-    /// Certificates and keys.
+    /// The directory with the certificates and keys.
     directory: TempDir,
 }
 
-/// The forms that the keys of administrators have.
+/// The encodings of the administrators' private keys.
 pub(super) const KEYS: [&str; 3] = ["pkcs1", "sec1", "pkcs8"];
 
-/// Makes an authority, and certificates of the server and of administrators.
+/// A script that generates a CA and certificates for the server and the administrators.
 const CERTIFICATES: &str = "set -e
 openssl genrsa -traditional -out pkcs1.key 2048
 openssl genrsa -out pkcs8.key 2048
@@ -36,10 +36,8 @@ for name in server pkcs1 sec1 pkcs8; do
         -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1 -out $name.crt
 done";
 
-// === impl ControlPlane ===
-
 impl ControlPlane {
-    /// Starts it.
+    /// Generates certificates and starts etcd and the API server.
     pub(super) fn start() -> anyhow::Result<Self> {
         let [clients, peers] = [(); 2].map(|()| format!("http://127.0.0.1:{}", free_port()));
         let etcd = launch(&format!(
@@ -90,7 +88,7 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// A kubeconfig with these fields of a user.
+    /// Returns a kubeconfig whose user has the fields in `user`.
     pub(super) fn kubeconfig(&self, user: &str) -> String {
         let (at, port) = (self.directory.path().display(), self.port);
         kubeconfig(
@@ -99,7 +97,7 @@ impl ControlPlane {
         )
     }
 
-    /// A kubeconfig with a client certificate for one of the [`KEYS`].
+    /// Returns a kubeconfig with a client certificate for one of the [`KEYS`].
     pub(super) fn administrator(&self, key: &str) -> String {
         let at = self.directory.path().display();
         self.kubeconfig(&format!(
@@ -107,7 +105,7 @@ impl ControlPlane {
         ))
     }
 
-    /// What kubectl prints.
+    /// Runs kubectl as an administrator and returns its stdout.
     pub(super) fn kubectl(&self, line: &str) -> anyhow::Result<String> {
         self.run(
             Command::new("kubectl")
@@ -116,7 +114,6 @@ impl ControlPlane {
         )
     }
 
-    /// Creates objects.
     pub(super) fn create(&self, objects: &[Value]) -> anyhow::Result<()> {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
         fs::write(self.directory.path().join("list.json"), list.to_string())?;
@@ -134,7 +131,8 @@ impl ControlPlane {
         .map(drop)
     }
 
-    /// What a program prints that succeeds.
+    /// Runs a command in the certificate directory and returns its stdout. Fails on a nonzero exit
+    /// status.
     fn run(&self, command: &mut Command) -> anyhow::Result<String> {
         let output = command.current_dir(&self.directory).output()?;
         ensure!(

@@ -1,4 +1,4 @@
-//! What the admin endpoints answer, to the letter: programs of others read it.
+//! Tests of the exact responses of the admin endpoints, which other programs parse.
 
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
@@ -6,7 +6,7 @@ use portolan_testkit::process::free_port;
 use crate::cli::fixture::ServerFixture;
 use crate::observe::http;
 
-/// A server with all endpoints, that of the version too.
+/// A Corefile with all endpoints, including `/version`.
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -21,16 +21,14 @@ const COREFILE: &str = ".:@dns {
 }
 ";
 
-/// A page in a browser says where it is from.
+/// The header that a browser adds to cross-origin requests.
 const ORIGIN: &str = "Origin: http://example.org";
 
-/// The type of a text.
 const TEXT: Option<&str> = Some("text/plain; charset=utf-8");
 
-/// The type of JSON.
 const JSON: Option<&str> = Some("application/json");
 
-/// Methods that no endpoint takes.
+/// Methods that no endpoint accepts.
 const OTHERS: [&str; 5] = ["PUT", "DELETE", "OPTIONS", "PATCH", "TRACE"];
 
 #[test]
@@ -85,7 +83,7 @@ fn responses_have_the_exact_status_type_and_body() -> anyhow::Result<()> {
     for (method, path, fields, status, content_type, body) in [
         ("GET", "/health", &[][..], 200, TEXT, "OK"),
         ("GET", "/members", &[], 200, JSON, "[]"),
-        // Only what changes something minds who asks.
+        // Only requests that change state check the origin.
         ("GET", "/members?x=1", &[ORIGIN], 200, JSON, "[]"),
         (
             "POST",

@@ -1,9 +1,8 @@
-//! Many queries a second, each of them accounted for.
+//! A UDP load generator that tracks the outcome of every query.
 //!
-//! A thread sends at a steady rate from a few ports in turn, whatever comes
-//! back; a thread for each port takes the answers in. An id is used once per
-//! port, so that every answer belongs to one query, however late. A query is
-//! lost if no answer comes within the patience of the plan.
+//! One thread sends at a steady rate from several ports in turn, regardless of responses, and one
+//! thread per port receives. Each ID is used once per port, so even a late response maps to exactly
+//! one query. A query is lost if no response arrives within the plan's timeout.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -32,123 +31,113 @@ use super::connected_udp_socket;
 use super::decode;
 use super::now;
 
-/// What to ask, how often and for how long.
+/// The names, rate and duration of a load run.
 #[derive(Clone, Debug)]
 pub struct LoadPlan {
-    /// Names to ask for, one after another and again.
+    /// The names to query, in round-robin order.
     pub names: Vec<String>,
-    /// Type to ask for.
+    /// The query type.
     pub qtype: RecordType,
-    /// Queries a second.
+    /// The rate in queries per second.
     pub rate: u32,
-    /// How long to go on, unless stopped before.
+    /// The length of the run, unless it is stopped earlier.
     pub duration: Duration,
-    /// How long an answer may take before its query is lost.
+    /// The time after which an unanswered query counts as lost.
     pub timeout: Duration,
 }
 
-/// Queries under way in the background.
+/// A load generator that sends queries from background threads.
 #[derive(Debug)]
 pub struct LoadGenerator {
-    /// Ends the sending when dropped.
+    /// Stops the sender thread when dropped.
     stop: Option<mpsc::SyncSender<()>>,
-    /// The thread that sends.
     sender: Option<JoinHandle<()>>,
-    /// The threads that receive.
     receivers: Vec<JoinHandle<()>>,
-    /// What the threads share.
     shared: Arc<LoadState>,
 }
 
-/// What became of every query.
+/// The results of a load run.
 #[derive(Clone, Debug)]
 pub struct LoadReport {
-    /// Queries sent.
+    /// The number of queries sent.
     pub sent: usize,
-    /// Queries answered in time, rightly or wrongly.
+    /// The number of queries answered in time, whether correctly or not.
     pub answered: usize,
-    /// Queries not answered in time.
+    /// The number of queries not answered in time.
     pub lost: usize,
-    /// Answers that the judge refused, and octets that answer nothing.
+    /// The responses that the validator rejected or that match no query.
     pub wrong: Vec<WrongResponse>,
-    /// Latency that half of the answers kept.
+    /// The median latency.
     pub p50: Duration,
-    /// Latency that 99 of 100 answers kept.
+    /// The 99th percentile latency.
     pub p99: Duration,
-    /// Longest latency.
+    /// The maximum latency.
     pub max: Duration,
-    /// Every query, in the order of sending.
+    /// Every query, in the order sent.
     pub samples: Vec<QuerySample>,
 }
 
-/// One query.
+/// One query of a load run and its outcome.
 #[derive(Clone, Debug)]
 pub struct QuerySample {
-    /// Name asked for.
+    /// The query name.
     pub name: String,
-    /// When it was sent.
+    /// The time at which the query was sent.
     pub sent_at: Instant,
-    /// The answer, or none: the query is lost.
+    /// The response, or `None` if the query was lost.
     pub answer: Option<LoadResponse>,
 }
 
-/// An answer that came in time.
+/// A summary of a response received during a load run.
 #[derive(Clone, Debug)]
 pub struct LoadResponse {
-    /// Its response code.
+    /// The response code.
     pub rcode: ResponseCode,
-    /// Addresses in its answer section, in order.
+    /// The addresses in the answer section, in order.
     pub addresses: Vec<IpAddr>,
-    /// Time from query to answer.
+    /// The time from sending the query to receiving the response.
     pub latency: Duration,
 }
 
-/// An answer that is wrong.
+/// An incorrect or unexpected response received during a load run.
 #[derive(Clone, Debug)]
 pub struct WrongResponse {
-    /// The name it was given for; empty if it answers no query.
+    /// The query name, or an empty string if the response matches no query.
     pub name: String,
-    /// When it came.
+    /// The time at which the response arrived.
     pub at: Instant,
-    /// What is wrong with it.
+    /// The reason why the response is wrong.
     pub reason: String,
 }
 
-/// What the threads of a load share.
+/// The state shared by the sender and receiver threads of a load run.
 struct LoadState {
-    /// The account.
     log: Mutex<LoadLog>,
-    /// Told of each answer.
+    /// Notified after each response.
     progress: Condvar,
-    /// Whether an answer to a name is right, or what is wrong with it.
     validator: Box<ResponseValidator>,
-    /// Names to ask for.
     names: Vec<String>,
-    /// How long an answer may take.
     timeout: Duration,
 }
 
-/// Judges the answer to a name.
+/// A callback that checks the response for a name and returns the reason if it is wrong.
 type ResponseValidator = dyn Fn(&str, &LoadResponse) -> Result<(), String> + Send + Sync;
 
-/// The queries so far.
+/// The queries sent and responses received so far in a load run.
 #[derive(Debug, Default)]
 struct LoadLog {
-    /// When each query was sent, in order.
+    /// The send time of each query, in order.
     sent: Vec<Instant>,
-    /// The answers by index of their query.
+    /// The responses, by query index.
     answers: BTreeMap<usize, LoadResponse>,
-    /// Answers that are wrong, at most [`MAX_WRONG`].
+    /// The wrong responses, at most [`MAX_WRONG`].
     wrong: Vec<WrongResponse>,
-    /// Whether the receivers are to end.
+    /// Whether the receiver threads should exit.
     done: bool,
 }
 
-// === impl Plan ===
-
 impl LoadPlan {
-    /// Asks for the A records of one name, an answer to come within two
-    /// seconds.
+    /// Creates a plan that queries the A records of one name, with a timeout of two seconds.
     pub fn new(name: &str, rate: u32, duration: Duration) -> Self {
         Self {
             names: vec![name.to_owned()],
@@ -159,7 +148,7 @@ impl LoadPlan {
         }
     }
 
-    /// How many queries that is.
+    /// Returns the number of queries in the plan. Fails if there are too many, or no names.
     fn count(&self) -> anyhow::Result<usize> {
         let count = self.duration.as_millis() * u128::from(self.rate) / 1000;
         let count = usize::try_from(count).context("too many queries")?;
@@ -168,7 +157,7 @@ impl LoadPlan {
         Ok(count)
     }
 
-    /// The query for each name, to be given an id.
+    /// Encodes one query for each name. The ID is filled in when it is sent.
     fn templates(&self) -> anyhow::Result<Vec<Vec<u8>>> {
         self.names
             .iter()
@@ -177,16 +166,14 @@ impl LoadPlan {
     }
 }
 
-// === impl Load ===
-
 impl LoadGenerator {
-    /// Begins to ask. `judge` is given each answer and the name it is for,
-    /// and says what is wrong with it, if anything.
+    /// Starts sending queries. `validator` is called with the name and each response, and returns
+    /// the reason if the response is wrong.
     ///
     /// # Errors
     ///
-    /// The server is not on a loopback address, the plan is too large, or
-    /// sockets or threads fail.
+    /// Fails if the server is not on a loopback address, the plan is too large, or a socket or
+    /// thread cannot be created.
     pub fn start(
         server: SocketAddr,
         plan: &LoadPlan,
@@ -224,24 +211,22 @@ impl LoadGenerator {
         })
     }
 
-    /// How many queries were sent so far.
+    /// Returns the number of queries sent so far.
     pub fn sent(&self) -> usize {
         self.shared.log().sent.len()
     }
 
-    /// Stops asking, waits for the answers that may still come in time, and
-    /// reports.
+    /// Stops sending, waits for outstanding responses until their timeout, and returns the report.
     pub fn stop(mut self) -> LoadReport {
         self.stop = None;
         self.finish()
     }
 
-    /// Goes on until the plan is through, and reports.
+    /// Waits for the plan to complete and returns the report.
     pub fn wait(self) -> LoadReport {
         self.finish()
     }
 
-    /// Waits for the threads.
     fn finish(mut self) -> LoadReport {
         if let Some(sender) = self.sender.take() {
             let _ = sender.join();
@@ -256,21 +241,18 @@ impl LoadGenerator {
 
 impl Drop for LoadGenerator {
     fn drop(&mut self) {
-        // A test that failed does not wait: the sender ends when its channel
-        // does, the receivers within a poll.
+        // Do not block a failed test: the sender exits when its channel closes, and the receivers
+        // within one poll interval.
         self.shared.log().done = true;
     }
 }
 
-// === impl Report ===
-
 impl LoadReport {
-    /// Fails unless at least so many queries were sent and every one of them
-    /// was answered, and rightly.
+    /// Checks that at least `sent` queries were sent and that all were answered correctly.
     ///
     /// # Errors
     ///
-    /// How many were lost or wrong, and the first wrong ones.
+    /// The error gives the number of lost and wrong responses and the first few wrong ones.
     pub fn ensure_all_correct(&self, sent: usize) -> anyhow::Result<()> {
         let first = &self.wrong[..self.wrong.len().min(3)];
         ensure!(
@@ -284,15 +266,13 @@ impl LoadReport {
     }
 }
 
-// === impl Shared ===
-
 impl LoadState {
-    /// The account. A judge that panicked does not take it along.
+    /// Locks the log, ignoring poisoning by a thread that panicked.
     fn log(&self) -> MutexGuard<'_, LoadLog> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends `count` queries at a rate, until stopped.
+    /// Sends `count` queries at `rate` per second, unless stopped earlier.
     fn send(
         &self,
         sockets: &[UdpSocket],
@@ -313,7 +293,7 @@ impl LoadState {
             let nanos = u128::try_from(index).unwrap_or(0) * 1_000_000_000 / u128::from(rate);
             let due = start + Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
             let wait = due.saturating_duration_since(now());
-            // A sender that is dropped says stop as well.
+            // A closed channel also means stop.
             if stopped.recv_timeout(wait) != Err(mpsc::RecvTimeoutError::Timeout) {
                 return;
             }
@@ -321,18 +301,18 @@ impl LoadState {
             if let Some(octets) = query.first_chunk_mut::<2>() {
                 *octets = id.to_be_bytes();
             }
-            // The time goes down first: the answer may be faster than we.
+            // Record the time first, because the response may arrive before `send` returns.
             self.log().sent.push(now());
-            // A server that is down refuses: the query is lost.
+            // Sending fails if the server is down, and the query then counts as lost.
             let _ = socket.send(&query);
         }
     }
 
-    /// Takes in what comes to one port.
+    /// Receives and records the responses on one port until the run ends.
     fn receive(&self, port: usize, socket: &UdpSocket) {
         let mut buffer = vec![0; 65_536];
         while !self.log().done {
-            // Neither a timeout nor a refusal is an answer.
+            // Ignore timeouts and refused connections.
             let Ok(length) = socket.recv(&mut buffer) else {
                 continue;
             };
@@ -345,7 +325,7 @@ impl LoadState {
         }
     }
 
-    /// Takes in one datagram; in error, gives the name and what is wrong.
+    /// Records one datagram. If it is wrong, returns the query name and the reason.
     fn record_response(
         &self,
         port: usize,
@@ -376,14 +356,14 @@ impl LoadState {
         verdict.map_err(|reason| (name, reason))
     }
 
-    /// The name that a query asks for.
+    /// Returns the name of the query with this index.
     fn name(&self, index: usize) -> &str {
         self.names
             .get(index % self.names.len().max(1))
             .map_or("", String::as_str)
     }
 
-    /// Waits until every query is answered or lost, and ends the receivers.
+    /// Waits until every query is answered or has timed out, then stops the receivers.
     fn drain(&self) {
         let mut log = self.log();
         while let Some(&last) = log.sent.last() {
@@ -400,7 +380,6 @@ impl LoadState {
         log.done = true;
     }
 
-    /// Sums up.
     fn report(&self) -> LoadReport {
         let log = self.log();
         let samples: Vec<QuerySample> = log
@@ -438,10 +417,8 @@ impl std::fmt::Debug for LoadState {
     }
 }
 
-// === impl Account ===
-
 impl LoadLog {
-    /// Keeps what is wrong, while there is room.
+    /// Records a wrong response unless the limit is reached.
     fn note_wrong(&mut self, wrong: WrongResponse) {
         if self.wrong.len() < MAX_WRONG {
             self.wrong.push(wrong);
@@ -449,7 +426,6 @@ impl LoadLog {
     }
 }
 
-/// The addresses of an answer section.
 fn addresses(response: &Message) -> Vec<IpAddr> {
     response
         .answers
@@ -462,7 +438,7 @@ fn addresses(response: &Message) -> Vec<IpAddr> {
         .collect()
 }
 
-/// The least of the sorted values that `percent` of 100 do not exceed.
+/// Returns a percentile of sorted values by the nearest-rank method.
 fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted
@@ -471,14 +447,13 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
         .unwrap_or_default()
 }
 
-/// Ports that queries are sent from.
 const SOURCE_PORT_COUNT: usize = 8;
 
-/// Most queries of one load: every id of every port.
+/// The maximum number of queries in one run: every ID on every port.
 const MAX_QUERIES: usize = SOURCE_PORT_COUNT * 65_536;
 
-/// Most wrong answers that are kept.
+/// The maximum number of wrong responses that are recorded.
 const MAX_WRONG: usize = 1000;
 
-/// How often a receiver looks whether it is to end.
+/// The interval at which a receiver checks whether it should exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

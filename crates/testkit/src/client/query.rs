@@ -1,4 +1,4 @@
-//! A query in the making.
+//! A builder for test queries.
 
 use std::fmt;
 use std::sync::atomic::AtomicU16;
@@ -16,31 +16,23 @@ use hickory_proto::rr::Name;
 use hickory_proto::rr::RecordType;
 use hickory_proto::rr::rdata::opt::EdnsOption;
 
-/// A query: what to ask, and how.
+/// A DNS query with configurable flags and EDNS options.
 #[derive(Clone, Debug)]
 pub struct Query {
-    /// Name to ask for, in the spelling to send.
+    /// The query name, in the exact case to send.
     name: String,
-    /// Type to ask for.
     qtype: RecordType,
-    /// Class to ask for.
     qclass: DNSClass,
-    /// Message id.
     id: u16,
-    /// RD.
     recursion_desired: bool,
-    /// CD.
     checking_disabled: bool,
-    /// AD.
     authentic_data: bool,
-    /// The OPT, if there is to be one.
+    /// The OPT record, if the query uses EDNS.
     edns: Option<Edns>,
 }
 
-// === impl Query ===
-
 impl Query {
-    /// Class IN, RD set, no EDNS, an id that the queries before did not have.
+    /// Creates a query in class IN with RD set, no EDNS, and the next sequential ID.
     pub fn new(name: &str, qtype: RecordType) -> Self {
         Self {
             name: name.to_owned(),
@@ -54,12 +46,12 @@ impl Query {
         }
     }
 
-    /// Takes this id.
+    /// Sets the message ID.
     pub fn id(self, id: u16) -> Self {
         Self { id, ..self }
     }
 
-    /// Asks in this class.
+    /// Sets the query class.
     pub fn class(self, qclass: DNSClass) -> Self {
         Self { qclass, ..self }
     }
@@ -88,29 +80,28 @@ impl Query {
         }
     }
 
-    /// Adds an OPT that takes `payload` octets over UDP; at least 512 are
-    /// sent.
+    /// Adds an OPT record that advertises a UDP payload size of `payload` bytes, but at least 512.
     pub fn edns(self, payload: u16) -> Self {
         self.with_edns(|edns| {
             edns.set_max_payload(payload);
         })
     }
 
-    /// Adds an OPT if there is none, and sets or clears its DO.
+    /// Sets or clears the DO bit, adding an OPT record if necessary.
     pub fn dnssec_ok(self, dnssec_ok: bool) -> Self {
         self.with_edns(|edns| {
             edns.set_dnssec_ok(dnssec_ok);
         })
     }
 
-    /// Adds an OPT if there is none, and gives it a version.
+    /// Sets the EDNS version, adding an OPT record if necessary.
     pub fn edns_version(self, version: u8) -> Self {
         self.with_edns(|edns| {
             edns.set_version(version);
         })
     }
 
-    /// Adds an OPT if there is none, and an option to it.
+    /// Adds an EDNS option, adding an OPT record if necessary.
     pub fn option(self, code: u16, data: &[u8]) -> Self {
         self.with_edns(|edns| {
             let option = EdnsOption::Unknown(code, data.to_vec());
@@ -118,7 +109,6 @@ impl Query {
         })
     }
 
-    /// Changes the OPT.
     fn with_edns(mut self, change: impl FnOnce(&mut Edns)) -> Self {
         let edns = self.edns.get_or_insert_with(|| {
             let mut edns = Edns::new();
@@ -129,11 +119,11 @@ impl Query {
         self
     }
 
-    /// The octets to send.
+    /// Encodes the query in wire format.
     ///
     /// # Errors
     ///
-    /// The name is none.
+    /// Fails if the name is invalid.
     pub fn encode(&self) -> anyhow::Result<Vec<u8>> {
         let mut message = Message::new(self.id, MessageType::Query, OpCode::Query);
         message.metadata.recursion_desired = self.recursion_desired;
@@ -146,14 +136,13 @@ impl Query {
         message.to_vec().context("encoding a query")
     }
 
-    /// The id.
+    /// Returns the message ID.
     pub fn message_id(&self) -> u16 {
         self.id
     }
 
-    /// Refuses a response that has a question other than this one, or this
-    /// one in another spelling (RFC 4343, and draft-vixie-dnsext-dns0x20). A
-    /// response to what could not be read has none.
+    /// Checks that a response echoes this question, including its case (RFC 4343 and
+    /// draft-vixie-dnsext-dns0x20). The response to a malformed query may have no question.
     pub(super) fn check_question(&self, response: &Message) -> anyhow::Result<()> {
         let [question] = response.queries.as_slice() else {
             ensure!(
@@ -171,7 +160,7 @@ impl Query {
         Ok(())
     }
 
-    /// The name, absolute.
+    /// Returns the query name as an absolute name.
     fn owner(&self) -> anyhow::Result<Name> {
         let mut name =
             Name::from_ascii(&self.name).with_context(|| format!("not a name: {:?}", self.name))?;
@@ -186,5 +175,4 @@ impl fmt::Display for Query {
     }
 }
 
-/// Id of the next query.
 static NEXT_ID: AtomicU16 = AtomicU16::new(1);

@@ -1,4 +1,4 @@
-//! Messages on a TCP connection.
+//! DNS messages over a TCP connection.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,19 +30,15 @@ use super::ensure_loopback;
 use super::is_timeout;
 use super::now;
 
-/// A TCP connection to a server.
+/// A TCP connection to a DNS server that sends and receives length-prefixed messages.
 #[derive(Debug)]
 pub struct DnsTcpConnection {
-    /// The connection.
     stream: TcpStream,
-    /// How long to wait for one message.
+    /// The timeout for receiving one message.
     timeout: Duration,
 }
 
-// === impl Connection ===
-
 impl DnsTcpConnection {
-    /// Connects.
     pub(super) fn open(server: SocketAddr, timeout: Duration) -> anyhow::Result<Self> {
         ensure_loopback(server)?;
         let stream = TcpStream::connect_timeout(&server, timeout)
@@ -52,32 +48,31 @@ impl DnsTcpConnection {
         Ok(Self { stream, timeout })
     }
 
-    /// Sends a message, its length before it (RFC 1035 §4.2.2), in one write
-    /// (RFC 7766 §8).
+    /// Sends a message with its length prefix (RFC 1035 §4.2.2) in a single write (RFC 7766 §8).
     ///
     /// # Errors
     ///
-    /// The message is too long, or the connection is closed.
+    /// Fails if the message is too long or the connection is closed.
     pub fn send(&mut self, message: &[u8]) -> anyhow::Result<()> {
         let framed = frame(message)?;
         self.send_octets(&framed)
     }
 
-    /// Sends octets as they are: half a length, half a message, nonsense.
+    /// Sends raw bytes without framing, for example a partial message or garbage.
     ///
     /// # Errors
     ///
-    /// The connection is closed.
+    /// Fails if the connection is closed.
     pub fn send_octets(&mut self, octets: &[u8]) -> anyhow::Result<()> {
         self.stream.write_all(octets).context("sending to a stream")
     }
 
-    /// The next message; `None` if the server closes the connection, or none
-    /// comes in time.
+    /// Receives the next message. Returns `None` on a timeout or if the server closes the
+    /// connection.
     ///
     /// # Errors
     ///
-    /// A message breaks off, or the connection fails.
+    /// Fails if a message is incomplete or the connection fails.
     pub fn receive(&mut self) -> anyhow::Result<Option<Vec<u8>>> {
         let mut length = [0; 2];
         match self.fill(&mut length)? {
@@ -93,13 +88,11 @@ impl DnsTcpConnection {
         Ok(Some(message))
     }
 
-    /// Sends queries without waiting for responses, and gives the responses
-    /// in the order of their arrival, each once.
+    /// Sends all queries without waiting, and returns one response for each in order of arrival.
     ///
     /// # Errors
     ///
-    /// Two queries have one id, a query is not answered, or a response does
-    /// not belong to a query.
+    /// Fails if two queries share an ID, a query is not answered, or a response matches no query.
     pub fn pipeline(&mut self, queries: &[Query]) -> anyhow::Result<Vec<Message>> {
         let mut waiting = BTreeMap::new();
         let mut octets = Vec::new();
@@ -111,8 +104,8 @@ impl DnsTcpConnection {
         }
         let mut writer = self.stream.try_clone().context("cloning a stream")?;
         thread::scope(|scope| {
-            // A server that does not read on before it is read from would
-            // wait for ever, were both done by one thread.
+            // Write from a second thread. Otherwise a server that stops reading until its responses
+            // are read would cause a deadlock.
             let written = scope.spawn(move || writer.write_all(&octets));
             let responses = self.collect(waiting);
             match written.join() {
@@ -123,12 +116,11 @@ impl DnsTcpConnection {
         })
     }
 
-    /// Whether the server closes the connection within a time, having sent
-    /// nothing more.
+    /// Returns whether the server closes the connection within `time` without sending more data.
     ///
     /// # Errors
     ///
-    /// Something comes, or the connection fails otherwise than by a reset.
+    /// Fails if data arrives, or on a connection error other than a reset.
     pub fn closes_within(&mut self, time: Duration) -> anyhow::Result<bool> {
         self.stream
             .set_read_timeout(Some(time.max(Duration::from_millis(1))))?;
@@ -142,7 +134,7 @@ impl DnsTcpConnection {
         }
     }
 
-    /// Receives the responses to queries.
+    /// Receives one response for each query in `waiting`.
     fn collect(&mut self, mut waiting: BTreeMap<u16, &Query>) -> anyhow::Result<Vec<Message>> {
         let mut responses = Vec::new();
         while !waiting.is_empty() {
@@ -159,8 +151,8 @@ impl DnsTcpConnection {
         Ok(responses)
     }
 
-    /// Reads until the buffer is full, the stream ends or time is up; gives
-    /// how much was read.
+    /// Reads until the buffer is full, the stream ends or the timeout expires. Returns the number
+    /// of bytes read.
     fn fill(&mut self, buffer: &mut [u8]) -> anyhow::Result<usize> {
         let deadline = now() + self.timeout;
         let mut filled = 0;
@@ -183,18 +175,18 @@ impl DnsTcpConnection {
     }
 }
 
-/// A message with its length before it.
+/// Prepends the two-byte length prefix to a message.
 fn frame(message: &[u8]) -> anyhow::Result<Vec<u8>> {
     let length = u16::try_from(message.len()).context("a message too long for a stream")?;
     Ok([&length.to_be_bytes(), message].concat())
 }
 
-/// Connects from an address of this machine, to be one client of several. The
-/// system keeps `receive` octets that were not read, or as many as it likes.
+/// Opens a TCP connection from the local address `client`, to simulate one of several clients.
+/// `receive` sets the receive buffer size in bytes, or `None` for the system default.
 ///
 /// # Errors
 ///
-/// The server is not on an IPv4 loopback address, or does not accept.
+/// Fails if the server is not on an IPv4 loopback address or does not accept.
 pub fn stream_from(
     client: Ipv4Addr,
     server: SocketAddr,
@@ -210,7 +202,7 @@ pub fn stream_from(
         SockFlag::SOCK_CLOEXEC,
         None,
     )?;
-    // The window is agreed on with the connection.
+    // Set the buffer first, because the TCP window is negotiated on connect.
     if let Some(octets) = receive {
         setsockopt(&socket, RcvBuf, &octets)?;
     }

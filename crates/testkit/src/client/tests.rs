@@ -1,5 +1,4 @@
-//! Tests of the client, against a server that answers, or does not, as the
-//! name says.
+//! Tests of the client against a server whose behavior depends on the query name.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -26,7 +25,6 @@ use super::LoadGenerator;
 use super::LoadPlan;
 use super::Query;
 
-/// The one address that the server knows.
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 #[test]
@@ -169,7 +167,7 @@ fn a_load_accounts_for_every_query() {
 
 #[test]
 fn a_load_can_be_stopped_and_counts_queries_to_a_closed_port_as_lost() {
-    // Bound and dropped: nobody listens there.
+    // The socket is bound and dropped, so the port is closed.
     let server = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = server.local_addr().unwrap();
     drop(server);
@@ -195,7 +193,7 @@ fn a_load_too_large_for_its_ids_is_refused() {
     assert!(LoadGenerator::start("127.0.0.1:9".parse().unwrap(), &plan, |_, _| Ok(())).is_err());
 }
 
-/// A UDP server that lives as long as the tests.
+/// Starts a UDP server that runs until the test process exits.
 fn udp_server() -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = socket.local_addr().unwrap();
@@ -210,8 +208,8 @@ fn udp_server() -> SocketAddr {
     addr
 }
 
-/// A TCP server that answers two queries at a time, the second one first, and
-/// a single one if no other follows.
+/// Starts a TCP server that answers queries in pairs, the second one first. A single query is
+/// answered if no other follows.
 fn tcp_server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
@@ -250,7 +248,7 @@ fn tcp_server() -> SocketAddr {
     addr
 }
 
-/// Answers as the first label says.
+/// Builds the response that the first label of the query name selects.
 fn respond(query: &[u8]) -> Option<Vec<u8>> {
     let mut message = Message::from_vec(query).unwrap();
     message.metadata.message_type = op::MessageType::Response;

@@ -1,4 +1,4 @@
-//! What a node says about itself over HTTP.
+//! A client for the HTTP admin endpoints of a test node.
 
 use std::io::Read as _;
 use std::io::Write as _;
@@ -12,29 +12,26 @@ use serde_json::Value;
 use super::NodeHost;
 use crate::exposition;
 
-/// A line of `/members`.
+/// One entry of a node's `/members` response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberEntry {
-    /// Its id.
+    /// The member's ID.
     pub id: String,
-    /// Its name.
+    /// The member's node name.
     pub name: String,
-    /// Its address, if it is known.
+    /// The member's address, if known.
     pub address: Option<String>,
-    /// Its state.
+    /// The membership state.
     pub state: String,
-    /// How many records it has.
+    /// The number of records held for the member.
     pub records: u64,
-    /// Whether they are served.
+    /// Whether the member's records are served.
     pub served: bool,
-    /// Whether its first synchronization is over.
+    /// Whether the initial synchronization with the member has finished.
     pub complete: bool,
 }
 
-// === impl Member ===
-
 impl MemberEntry {
-    /// Reads one.
     fn from_json(value: &Value) -> anyhow::Result<Self> {
         let text = |key: &str| {
             let text = value.get(key).and_then(Value::as_str);
@@ -62,14 +59,14 @@ impl MemberEntry {
     }
 }
 
-/// Status and body of a page of the node at a place.
+/// Sends an HTTP GET to a node's admin address and returns the status and body.
 pub(super) fn get(host: &NodeHost, path: &str) -> anyhow::Result<(u16, String)> {
     let mut stream = host.enter(|| {
         let stream = TcpStream::connect_timeout(&host.admin, HTTP_TIMEOUT);
         Ok(stream?)
     })?;
     stream.set_read_timeout(Some(HTTP_TIMEOUT))?;
-    // HTTP/1.0: the body ends with the connection.
+    // With HTTP/1.0, the body ends when the connection closes.
     write!(stream, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
@@ -80,7 +77,7 @@ pub(super) fn get(host: &NodeHost, path: &str) -> anyhow::Result<(u16, String)> 
     Ok((status, body.to_owned()))
 }
 
-/// The members as the node at a place sees them.
+/// Fetches a node's member list.
 pub(super) fn members(host: &NodeHost) -> anyhow::Result<Vec<MemberEntry>> {
     let (status, body) = get(host, "/members")?;
     ensure!(status == 200, "/members: {status} {body}");
@@ -89,12 +86,11 @@ pub(super) fn members(host: &NodeHost) -> anyhow::Result<Vec<MemberEntry>> {
     list.iter().map(MemberEntry::from_json).collect()
 }
 
-/// The sum of the series of a metric that have all of these labels.
+/// Fetches a node's metrics and sums the series of `name` that have all of `labels`.
 pub(super) fn metric(host: &NodeHost, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
     let (status, body) = get(host, "/metrics")?;
     ensure!(status == 200, "/metrics: {status}");
     exposition::sum(&body, name, labels)
 }
 
-/// How long an answer may take.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! What may be answered while things change.
+//! Bounds on the answers that are acceptable while a cluster changes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,34 +13,33 @@ use hickory_proto::op::ResponseCode;
 use super::ExpectedRecords;
 use crate::client::LoadResponse;
 
-/// What has to be answered and what may be, for loads that go on while the
-/// truth changes; clones are the same bounds.
+/// The required and the permitted addresses of each name, for validating a load while the expected
+/// records change. Clones share the same bounds.
 #[derive(Clone, Debug)]
 pub struct AnswerBounds {
-    /// At least, and at most.
+    /// The required records and the permitted records.
     limits: Arc<Mutex<(ExpectedRecords, ExpectedRecords)>>,
 }
 
-// === impl Bounds ===
-
 impl AnswerBounds {
-    /// Exactly the truth.
+    /// Creates bounds that accept exactly the expected records.
     pub fn exactly(expected: ExpectedRecords) -> Self {
         Self {
             limits: Arc::new(Mutex::new((expected.clone(), expected))),
         }
     }
 
-    /// From now on, every address of `least` and none that is not of `most`.
+    /// Changes the bounds: answers must contain every address in `required` and only addresses in
+    /// `permitted`.
     pub fn set(&self, required: ExpectedRecords, permitted: ExpectedRecords) {
         *self.limits() = (required, permitted);
     }
 
-    /// Judges an answer.
+    /// Checks a response against the bounds.
     ///
     /// # Errors
     ///
-    /// What is wrong with it.
+    /// Describes the actual and the acceptable addresses.
     pub fn check(&self, name: &str, answer: &LoadResponse) -> Result<(), String> {
         let limits = self.limits();
         let (required, permitted) = (limits.0.addresses(name), limits.1.addresses(name));
@@ -60,13 +59,11 @@ impl AnswerBounds {
         ))
     }
 
-    /// At least, and at most.
     fn limits(&self) -> MutexGuard<'_, (ExpectedRecords, ExpectedRecords)> {
         self.limits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// An IPv4 address, if it is one.
 fn ipv4(address: &IpAddr) -> Option<Ipv4Addr> {
     match address {
         IpAddr::V4(address) => Some(*address),
@@ -80,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// Judges an answer about `n` with these last octets of addresses.
+    /// Returns whether `bounds` accept a response for `n` whose addresses end in these octets.
     fn check(bounds: &AnswerBounds, rcode: ResponseCode, octets: &[u8]) -> bool {
         let address = |octet: &u8| IpAddr::from([192, 0, 2, *octet]);
         let answer = LoadResponse {
@@ -91,7 +88,7 @@ mod tests {
         bounds.check("n", &answer).is_ok()
     }
 
-    /// A truth in which `n` has these last octets of addresses.
+    /// Builds expected records in which `n` has the addresses that end in these octets.
     fn expected(octets: &[u8]) -> ExpectedRecords {
         let mut expected = ExpectedRecords::default();
         expected.track("n");

@@ -1,24 +1,19 @@
-//! Containers that come and go all over a cluster.
+//! Random starts and stops of containers across a test cluster.
 
 use super::SeededRng;
 use super::TestCluster;
 
-/// Starts and stops containers at random, of which some share their names
-/// with containers of other nodes.
+/// A generator of random container starts and stops, in which several nodes may use the same name.
 #[derive(Debug)]
 pub struct ContainerChurn {
-    /// What comes next.
     rng: SeededRng,
-    /// Names that there are.
+    /// The number of distinct names to choose from.
     names: usize,
-    /// Changes so far.
     changes: usize,
 }
 
-// === impl Churn ===
-
 impl ContainerChurn {
-    /// Churn among so many names; a seed gives the same in every run.
+    /// Creates a generator that chooses among `names` names. The same seed gives the same sequence.
     pub fn new(seed: u64, names: usize) -> Self {
         Self {
             rng: SeededRng::new(seed),
@@ -27,10 +22,8 @@ impl ContainerChurn {
         }
     }
 
-    /// Starts or stops a container at one of the nodes.
-    ///
-    /// A container is the one of its node with that name: if it runs, it is
-    /// stopped.
+    /// Picks a random node and name, and stops that container if it is running or starts it
+    /// otherwise.
     pub fn step(&mut self, cluster: &mut TestCluster) {
         let number = self.rng.below(cluster.nodes().len());
         let name = format!("churn{}.cluster.test", self.rng.below(self.names));
@@ -43,7 +36,7 @@ impl ContainerChurn {
         self.changes += 1;
     }
 
-    /// How many changes there were.
+    /// Returns the number of starts and stops so far.
     pub fn changes(&self) -> usize {
         self.changes
     }

@@ -1,4 +1,4 @@
-//! Fake engines that run in the background.
+//! Fake Docker Engines that run on a background runtime, for blocking tests.
 
 use std::sync::OnceLock;
 
@@ -9,21 +9,16 @@ use tokio::runtime::Runtime;
 use crate::docker::EngineControl;
 use crate::docker::FakeDocker;
 
-/// A fake engine with a socket of its own.
+/// A fake Docker Engine on a background runtime, with its socket in a temporary directory.
 #[derive(Debug)]
 pub(super) struct BackgroundEngine {
-    /// The engine.
     docker: FakeDocker,
-    /// Where its socket is.
     _directory: TempDir,
 }
 
-// === impl Engine ===
-
 impl BackgroundEngine {
-    /// Starts it.
     pub(super) fn start() -> anyhow::Result<Self> {
-        // The path of a socket is short: 107 octets at most.
+        // Use `/tmp`, because a socket path is limited to 107 bytes.
         let directory = tempfile::Builder::new()
             .prefix("engine-")
             .tempdir_in("/tmp")?;
@@ -35,29 +30,28 @@ impl BackgroundEngine {
         })
     }
 
-    /// Its address, as in `DOCKER_HOST`.
+    /// Returns the engine's address in the format of `DOCKER_HOST`.
     pub(super) fn host(&self) -> String {
         format!("unix://{}", self.docker.path().display())
     }
 
-    /// Does things to its containers.
     pub(super) fn control(&self) -> EngineControl {
         self.docker.control()
     }
 
-    /// Ends it; its containers stay.
+    /// Stops the engine. Its containers are kept.
     pub(super) fn stop(&mut self) {
         self.docker.stop();
     }
 
-    /// Starts it again.
+    /// Restarts a stopped engine.
     pub(super) fn resume(&mut self) -> anyhow::Result<()> {
         let _entered = runtime()?.enter();
         Ok(self.docker.resume()?)
     }
 }
 
-/// What all engines run on, for the life of the process.
+/// Returns the process-wide runtime on which all fake engines run.
 fn runtime() -> anyhow::Result<&'static Runtime> {
     static RUNTIME: OnceLock<Option<Runtime>> = OnceLock::new();
     let start = || {

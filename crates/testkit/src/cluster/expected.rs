@@ -1,4 +1,4 @@
-//! What ought to be answered.
+//! The expected records of a test cluster, and their comparison with actual answers.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -9,37 +9,32 @@ use hickory_proto::op::ResponseCode;
 
 use super::ProbeReply;
 
-/// The addresses that each name ought to have; none for a name that has been
-/// and shall not be.
+/// The addresses that each name should resolve to. A name without addresses should get NXDOMAIN.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExpectedRecords {
-    /// Addresses by name.
     names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
 }
 
-/// What is answered and ought not to be, and the other way round.
+/// The differences between the expected records and the answers of some nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AnswerDiff {
-    /// Questions that were asked.
+    /// The number of queries sent.
     pub queried: usize,
-    /// Addresses that ought to be gone: node, name, address.
+    /// Addresses that were returned but should be gone, as node, name and address.
     pub stale: Vec<(usize, String, Ipv4Addr)>,
-    /// Addresses that ought to be there: node, name, address.
+    /// Addresses that should have been returned but were not, as node, name and address.
     pub missing: Vec<(usize, String, Ipv4Addr)>,
-    /// Other answers than one that lists addresses, or says that there are
-    /// none: node, name, what came.
+    /// Timeouts and unexpected response codes, as node, name and description.
     pub unexpected: Vec<(usize, String, String)>,
 }
 
-// === impl Truth ===
-
 impl ExpectedRecords {
-    /// Adds a name that has been.
+    /// Adds a name without addresses, unless it is already present.
     pub fn track(&mut self, name: &str) {
         self.names.entry(name.to_owned()).or_default();
     }
 
-    /// Adds an address of a name.
+    /// Adds an address to a name.
     pub fn add(&mut self, name: &str, address: Ipv4Addr) {
         self.names
             .entry(name.to_owned())
@@ -47,27 +42,28 @@ impl ExpectedRecords {
             .insert(address);
     }
 
-    /// Takes all addresses of a name away.
+    /// Removes all addresses of a name, so that NXDOMAIN is expected.
     pub fn withdraw(&mut self, name: &str) {
         self.names.insert(name.to_owned(), BTreeSet::new());
     }
 
-    /// All names.
+    /// Returns all names, including those without addresses.
     pub fn names(&self) -> Vec<&str> {
         self.names.keys().map(String::as_str).collect()
     }
 
-    /// How many names there are, of those that ought to be answered.
+    /// Returns the number of names that have at least one address.
     pub fn live(&self) -> usize {
         self.names.values().filter(|set| !set.is_empty()).count()
     }
 
-    /// The addresses of a name.
+    /// Returns the expected addresses of a name.
     pub fn addresses(&self, name: &str) -> BTreeSet<Ipv4Addr> {
         self.names.get(name).cloned().unwrap_or_default()
     }
 
-    /// Judges what the node with a number said about names.
+    /// Compares the replies of node number `node` with the expected records, and adds the
+    /// differences to `verdict`.
     pub fn compare(
         &self,
         node: usize,
@@ -102,10 +98,8 @@ impl ExpectedRecords {
     }
 }
 
-// === impl Verdict ===
-
 impl AnswerDiff {
-    /// Whether nothing is wrong.
+    /// Returns whether all answers were as expected.
     pub fn is_match(&self) -> bool {
         self.stale.is_empty() && self.missing.is_empty() && self.unexpected.is_empty()
     }
@@ -132,5 +126,5 @@ impl fmt::Display for AnswerDiff {
     }
 }
 
-/// So many of each kind are shown.
+/// The maximum number of differences of each kind that are displayed.
 const MAX_LISTED: usize = 8;

@@ -1,4 +1,4 @@
-//! Several nodes.
+//! A test cluster of several nodes.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -17,36 +17,33 @@ use crate::netns::VirtualNetwork;
 use crate::process::clock;
 use crate::process::pause;
 
-/// Several nodes, numbered from 0, of which the first two are the seeds of
-/// all. Each has one container from the start, `self`, which is named
-/// [`Cluster::own_name`].
+/// A group of test nodes, numbered from 0, which all use the first two as seeds. Each node starts
+/// with one container, `self`, whose DNS name is [`TestCluster::own_name`].
 #[derive(Debug)]
 pub struct TestCluster {
-    /// The nodes. They end before their network does.
+    /// The nodes. Declared first, so that they are dropped before their network.
     nodes: Vec<TestNode>,
-    /// What joins them; none on loopback.
+    /// The virtual network between the nodes, or `None` if they run on loopback.
     network: Option<VirtualNetwork>,
 }
 
-// === impl Cluster ===
-
 impl TestCluster {
-    /// Nodes on loopback addresses, none of them started.
+    /// Creates `count` nodes on loopback addresses, without starting them.
     ///
     /// # Errors
     ///
-    /// If there are no sockets to be had.
+    /// Fails if a socket cannot be created.
     pub fn on_loopback(binary: &Path, count: usize) -> anyhow::Result<Self> {
         let cluster = next_cluster();
         let hosts = (0..count).map(|number| NodeHost::on_loopback(cluster, number));
         Self::new(binary, hosts.collect(), None)
     }
 
-    /// Nodes that have a host each, none of them started.
+    /// Creates `count` nodes, each in its own network namespace, without starting them.
     ///
     /// # Errors
     ///
-    /// If this process may not make networks; see [`crate::netns::check`].
+    /// Fails if this process may not create networks; see [`crate::netns::check`].
     pub fn on_hosts(binary: &Path, count: usize) -> anyhow::Result<Self> {
         let network = VirtualNetwork::start(count)?;
         let node_host = |host| NodeHost::on_host(network.namespace(host), network.address(host));
@@ -54,34 +51,34 @@ impl TestCluster {
         Self::new(binary, hosts, Some(network))
     }
 
-    /// The name of the container that a node has from the start.
+    /// Returns the DNS name of the container that node `number` starts with.
     pub fn own_name(number: usize) -> String {
         format!("self{number}.cluster.test")
     }
 
-    /// Numbers of all nodes.
+    /// Returns the numbers of all nodes.
     pub fn all(&self) -> Vec<usize> {
         (0..self.nodes.len()).collect()
     }
 
-    /// Numbers of all nodes but one.
+    /// Returns the numbers of all nodes except `number`.
     pub fn all_but(&self, number: usize) -> Vec<usize> {
         let mut all = self.all();
         all.retain(|other| *other != number);
         all
     }
 
-    /// The nodes.
+    /// Returns all nodes.
     pub fn nodes(&self) -> &[TestNode] {
         &self.nodes
     }
 
-    /// The nodes, to do something to each.
+    /// Returns all nodes mutably.
     pub fn nodes_mut(&mut self) -> &mut [TestNode] {
         &mut self.nodes
     }
 
-    /// A node.
+    /// Returns the node with this number.
     ///
     /// # Panics
     ///
@@ -90,7 +87,7 @@ impl TestCluster {
         &self.nodes[number]
     }
 
-    /// A node, to do something to it.
+    /// Returns the node with this number mutably.
     ///
     /// # Panics
     ///
@@ -99,20 +96,21 @@ impl TestCluster {
         &mut self.nodes[number]
     }
 
-    /// What joins the hosts.
+    /// Returns the virtual network between the nodes.
     ///
     /// # Errors
     ///
-    /// If the nodes are on loopback.
+    /// Fails if the nodes run on loopback.
     pub fn network(&mut self) -> anyhow::Result<&mut VirtualNetwork> {
         self.network.as_mut().context("there is no network")
     }
 
-    /// Starts all nodes at once, and waits until each knows the names of all.
+    /// Starts all nodes and waits until each serves the names of all. Returns the time that took
+    /// after they were ready.
     ///
     /// # Errors
     ///
-    /// If a node does not start, or they do not find each other.
+    /// Fails if a node does not start or the cluster does not converge.
     pub fn start(&mut self) -> anyhow::Result<Duration> {
         self.nodes.iter_mut().try_for_each(TestNode::start)?;
         self.nodes.iter().try_for_each(TestNode::await_ready)?;
@@ -120,7 +118,7 @@ impl TestCluster {
         self.settle(&all, &self.expected(&all), JOIN_TIMEOUT)
     }
 
-    /// What ought to be answered while these nodes are there, and no others.
+    /// Returns the records that should be served while only the nodes in `alive` are running.
     pub fn expected(&self, alive: &[usize]) -> ExpectedRecords {
         let mut expected = ExpectedRecords::default();
         for (number, node) in self.nodes.iter().enumerate() {
@@ -136,11 +134,11 @@ impl TestCluster {
         expected
     }
 
-    /// Asks these nodes for every name, once.
+    /// Queries the nodes in `at` once for every name and compares the responses with `expected`.
     ///
     /// # Errors
     ///
-    /// If an answer cannot be read.
+    /// Fails if a response cannot be decoded.
     pub fn answer_diff(
         &self,
         at: &[usize],
@@ -157,12 +155,11 @@ impl TestCluster {
         Ok(verdict)
     }
 
-    /// Waits until these nodes answer every name as they ought to; tells how
-    /// long it took.
+    /// Waits until the nodes in `at` answer every name as expected, and returns the time taken.
     ///
     /// # Errors
     ///
-    /// If it takes longer than `patience`.
+    /// Fails if that takes longer than `timeout`.
     pub fn settle(
         &self,
         at: &[usize],
@@ -181,11 +178,12 @@ impl TestCluster {
         bail!("after {elapsed:?}: {verdict}\n{}", outputs.join("\n"));
     }
 
-    /// As [`Self::settle`], but what is wrong in the end is no error.
+    /// Like [`Self::settle`], but on a timeout returns the remaining differences instead of an
+    /// error.
     ///
     /// # Errors
     ///
-    /// If an answer cannot be read.
+    /// Fails if a response cannot be decoded.
     pub fn try_settle(
         &self,
         at: &[usize],
@@ -203,12 +201,12 @@ impl TestCluster {
         }
     }
 
-    /// Waits until these nodes answer a name with these addresses; tells for
-    /// each how long after the call it first did.
+    /// Waits until the nodes in `at` answer `name` with exactly `addresses`. Returns each node's
+    /// propagation delay, shortest first.
     ///
     /// # Errors
     ///
-    /// If it takes longer than `patience`.
+    /// Fails if that takes longer than `timeout`.
     pub fn await_propagation(
         &self,
         at: &[usize],
@@ -233,7 +231,7 @@ impl TestCluster {
             }
             waiting = still;
             if start.elapsed() > timeout {
-                // Says what is answered instead.
+                // Fails with a description of the actual answers.
                 self.settle(&waiting, &expected, Duration::ZERO)?;
             }
             pause(Duration::from_millis(1));
@@ -241,7 +239,6 @@ impl TestCluster {
         Ok(times)
     }
 
-    /// Nodes at places.
     fn new(
         binary: &Path,
         hosts: Vec<NodeHost>,
@@ -261,11 +258,10 @@ impl TestCluster {
     }
 }
 
-/// So many nodes are shown when something is wrong.
+/// The maximum number of nodes whose output is included in an error.
 const MAX_NODES_IN_ERROR: usize = 3;
 
-/// How long nodes may take to find each other.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a node may take to answer all questions of a sweep.
+/// The time allowed for a node to answer all queries of one sweep.
 const SWEEP_TIMEOUT: Duration = Duration::from_secs(5);

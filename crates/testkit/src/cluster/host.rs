@@ -1,4 +1,4 @@
-//! Where a node runs.
+//! The addresses and network namespace of a test node.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -8,24 +8,22 @@ use std::sync::atomic::Ordering;
 
 use crate::netns::NetworkNamespace;
 
-/// Where a node runs, and at which addresses.
+/// The addresses of a test node and the network namespace that it runs in.
 #[derive(Clone, Debug)]
 pub struct NodeHost {
-    /// Address that other nodes reach it by.
+    /// The address at which other nodes reach this one.
     pub ip: Ipv4Addr,
-    /// Where it is asked.
+    /// The address of the DNS listener.
     pub dns: SocketAddr,
-    /// Where its admin endpoints are.
+    /// The address of the admin endpoints.
     pub admin: SocketAddr,
-    /// Its namespace; none for that of the test.
+    /// The node's network namespace, or `None` for that of the test.
     pub namespace: Option<Arc<NetworkNamespace>>,
 }
 
-// === impl Place ===
-
 impl NodeHost {
-    /// A node of a cluster on loopback: an address of its own, ports that no
-    /// system gives to clients.
+    /// Assigns node `number` of a cluster its own loopback address, with fixed ports outside the
+    /// ephemeral range.
     pub fn on_loopback(cluster: u32, number: usize) -> Self {
         let [_, _, high, low] = cluster.to_be_bytes();
         let last = u8::try_from(number + 1).unwrap_or(u8::MAX);
@@ -38,7 +36,7 @@ impl NodeHost {
         }
     }
 
-    /// A node that has a host for itself.
+    /// Describes a node that has its own network namespace.
     pub fn on_host(namespace: Arc<NetworkNamespace>, ip: Ipv4Addr) -> Self {
         Self {
             ip,
@@ -48,11 +46,11 @@ impl NodeHost {
         }
     }
 
-    /// Does something there.
+    /// Runs `work` in the node's network namespace.
     ///
     /// # Errors
     ///
-    /// What the work fails with, or that the place cannot be entered.
+    /// Fails if `work` fails or the namespace cannot be entered.
     pub fn enter<T: Send>(
         &self,
         work: impl FnOnce() -> anyhow::Result<T> + Send,
@@ -64,8 +62,7 @@ impl NodeHost {
     }
 }
 
-/// A number for a cluster on loopback that no other cluster of a test that
-/// runs now is likely to have.
+/// Returns an ID for a loopback cluster that is unlikely to collide with those of concurrent tests.
 pub(super) fn next_cluster() -> u32 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! What arrives at a gossip port that is open to a network.
+//! Malformed traffic for testing the robustness of a node's gossip port.
 
 use std::io::Write as _;
 use std::iter;
@@ -10,8 +10,8 @@ use std::time::Duration;
 use super::SeededRng;
 use crate::process::pause;
 
-/// Octets over TCP that keep a core busy for ever, or allocate 4 GiB, in a
-/// member that reads a length before it checks it.
+/// TCP payloads that cause an endless loop or a 4 GiB allocation in a member that uses a length
+/// without checking it.
 const KILL_PAYLOADS: [&[u8]; 4] = [
     &[0x02],
     &[0x02, 0x80],
@@ -19,13 +19,12 @@ const KILL_PAYLOADS: [&[u8]; 4] = [
     &[0x0d, 0xff, 0xff, 0xff, 0xff, 0x0f],
 ];
 
-/// Connects to a port and sends each of the [`KILL_PAYLOADS`], some over
-/// connections that stay open as long as what is given back, and some over
-/// connections that end at once.
+/// Sends each of the [`KILL_PAYLOADS`] over several connections. Half are closed at once, and the
+/// others stay open until the returned streams are dropped.
 ///
 /// # Errors
 ///
-/// If nobody listens there.
+/// Fails if a connection cannot be opened.
 pub fn send_kill_payloads(to: SocketAddr) -> anyhow::Result<Vec<TcpStream>> {
     let mut open = Vec::new();
     for payload in KILL_PAYLOADS {
@@ -37,26 +36,26 @@ pub fn send_kill_payloads(to: SocketAddr) -> anyhow::Result<Vec<TcpStream>> {
     Ok(open)
 }
 
-/// Sends garbage over so many connections, which stay open as long as what is
-/// given back.
+/// Sends garbage over `count` TCP connections, which stay open until the returned streams are
+/// dropped.
 ///
 /// # Errors
 ///
-/// If nobody listens there.
+/// Fails if a connection cannot be opened.
 pub fn send_garbage(to: SocketAddr, seed: u64, count: usize) -> anyhow::Result<Vec<TcpStream>> {
     let send = |octets: Vec<u8>| {
-        // Not faster than they are accepted: it is not about the backlog.
+        // Connect no faster than the server accepts, because the backlog is not under test.
         pause(Duration::from_millis(3));
         connect(to, &octets)
     };
     garbage(seed).take(count).map(send).collect()
 }
 
-/// Sends so many datagrams of garbage, some 20,000 a second at most.
+/// Sends `count` garbage datagrams, at most about 20,000 per second.
 ///
 /// # Errors
 ///
-/// If there is no socket to be had.
+/// Fails if a socket cannot be created or sending fails.
 pub fn send_datagrams(to: SocketAddr, seed: u64, count: usize) -> anyhow::Result<()> {
     let socket = UdpSocket::bind((to.ip(), 0))?;
     for (number, octets) in garbage(seed).take(count).enumerate() {
@@ -68,8 +67,8 @@ pub fn send_datagrams(to: SocketAddr, seed: u64, count: usize) -> anyhow::Result
     Ok(())
 }
 
-/// Datagrams that are no messages, or begin like one: octets at random, and
-/// first octets of every kind of message before a length that lies.
+/// Generates invalid messages: random bytes, some of which start with a valid message type or a
+/// false length.
 fn garbage(seed: u64) -> impl Iterator<Item = Vec<u8>> {
     let mut rng = SeededRng::new(seed);
     iter::repeat_with(move || {
@@ -79,7 +78,7 @@ fn garbage(seed: u64) -> impl Iterator<Item = Vec<u8>> {
             _ => rng.below(200),
         };
         let mut octets = rng.octets(length);
-        // Kinds of messages of membership are below 16, ours are 1 and a kind
+        // Membership message types are below 16. Our own messages start with version 1 and a type
         // below 6.
         match (rng.below(4), octets.as_mut_slice()) {
             (0, [kind, ..]) => *kind %= 16,
@@ -97,10 +96,9 @@ fn garbage(seed: u64) -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-/// Sends octets over TCP.
 fn connect(to: SocketAddr, octets: &[u8]) -> anyhow::Result<TcpStream> {
     let mut stream = TcpStream::connect_timeout(&to, Duration::from_secs(5))?;
-    // It may hang up on us.
+    // The server may close the connection first.
     let _ = stream.write_all(octets);
     Ok(stream)
 }

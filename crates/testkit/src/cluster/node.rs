@@ -1,4 +1,4 @@
-//! One server of a cluster and its engine.
+//! One server of a test cluster, with its fake Docker Engine.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -29,38 +29,32 @@ use crate::process::Signal;
 use crate::process::TestProcess;
 use crate::process::wait_for;
 
-/// A server with an engine of its own. It runs from [`Node::start`] on, and
-/// may be ended and started again; the engine and its containers stay.
+/// A server process under test with its own fake Docker Engine. The process runs after
+/// [`TestNode::start`] and can be stopped and restarted; the engine and its containers persist.
 #[derive(Debug)]
 pub struct TestNode {
-    /// What it is told at its next start.
+    /// The configuration used at the next start or reload.
     pub settings: NodeSettings,
-    /// Where it runs.
     host: NodeHost,
-    /// The program.
     binary: PathBuf,
-    /// Its engine.
     engine: BackgroundEngine,
-    /// The names of each of its containers.
+    /// The DNS names of each container, by container ID.
     containers: BTreeMap<String, Vec<String>>,
-    /// Every name that a container of it ever had.
+    /// Every name that any container of this node has ever had.
     known: BTreeSet<String>,
-    /// Asks it.
     probe: NodeProbe,
-    /// It, while it runs.
+    /// The server process, while it is running.
     process: Option<TestProcess>,
-    /// What it wrote in former lives.
+    /// The output of earlier runs of the process.
     past_output: Vec<String>,
 }
 
-// === impl Node ===
-
 impl TestNode {
-    /// A node that does not run yet.
+    /// Creates a node without starting its server.
     ///
     /// # Errors
     ///
-    /// If there are no sockets to be had.
+    /// Fails if a socket cannot be created.
     pub fn new(binary: &Path, host: NodeHost, settings: NodeSettings) -> anyhow::Result<Self> {
         Ok(Self {
             settings,
@@ -75,37 +69,37 @@ impl TestNode {
         })
     }
 
-    /// Where it runs.
+    /// Returns the node's addresses and network namespace.
     pub fn host(&self) -> &NodeHost {
         &self.host
     }
 
-    /// Where it gossips.
+    /// Returns the node's gossip address.
     pub fn gossip(&self) -> SocketAddr {
         SocketAddr::from((self.host.ip, self.settings.gossip_port))
     }
 
-    /// Where other nodes find it, as a seed.
+    /// Returns the node's gossip address as an entry for `cluster_seeds`.
     pub fn seed(&self) -> String {
         self.gossip().to_string()
     }
 
-    /// Moves its DNS to another port, for the next start.
+    /// Changes the DNS port for the next start.
     ///
     /// # Errors
     ///
-    /// If there is no socket to be had.
+    /// Fails if a socket cannot be created.
     pub fn move_to(&mut self, port: u16) -> anyhow::Result<()> {
         self.host.dns.set_port(port);
         self.probe = NodeProbe::open(&self.host)?;
         Ok(())
     }
 
-    /// Starts it, and does not wait.
+    /// Starts the server without waiting for it to be ready.
     ///
     /// # Errors
     ///
-    /// If it runs already, or cannot be run.
+    /// Fails if the server is already running or cannot be started.
     pub fn start(&mut self) -> anyhow::Result<()> {
         ensure!(self.process.is_none(), "{} runs", self.settings.name);
         let launch = ProcessBuilder::new(&self.binary);
@@ -114,12 +108,12 @@ impl TestNode {
         Ok(())
     }
 
-    /// Gives it its settings while it runs, except for the environment; tells
-    /// whether it took them.
+    /// Rewrites the Corefile from the current settings and reloads it. Environment changes do not
+    /// apply. Returns whether the server accepted the configuration.
     ///
     /// # Errors
     ///
-    /// If it does not run, or does not say.
+    /// Fails if the server is not running or logs no result.
     pub fn reload(&self) -> anyhow::Result<bool> {
         let count = |text: &str| {
             let lines = self.lines();
@@ -137,31 +131,31 @@ impl TestNode {
         wait_for(outcome).with_context(|| format!("no reload\n{}", self.output()))
     }
 
-    /// Waits until it says that it is ready.
+    /// Waits until `/ready` succeeds.
     ///
     /// # Errors
     ///
-    /// If it takes long.
+    /// Fails on a timeout.
     pub fn await_ready(&self) -> anyhow::Result<()> {
         wait_for(|| self.is_ready().then_some(()))
             .with_context(|| format!("{} is not ready\n{}", self.settings.name, self.output()))
     }
 
-    /// Whether it says that it is ready.
+    /// Returns whether `/ready` succeeds.
     pub fn is_ready(&self) -> bool {
         admin::get(&self.host, "/ready").is_ok_and(|(status, _)| status == 200)
     }
 
-    /// Whether it runs.
+    /// Returns whether the server has been started and not stopped.
     pub fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
-    /// The process.
+    /// Returns the server process.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the server is not running.
     pub fn process(&self) -> anyhow::Result<&TestProcess> {
         let name = &self.settings.name;
         self.process
@@ -169,31 +163,31 @@ impl TestNode {
             .with_context(|| format!("{name} does not run"))
     }
 
-    /// Ends it by force.
+    /// Kills the server with SIGKILL.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the server is not running.
     pub fn kill(&mut self) -> anyhow::Result<()> {
         self.end(Signal::SIGKILL).map(drop)
     }
 
-    /// Tells it to end, and waits until it did.
+    /// Sends SIGTERM and waits for the server to exit.
     ///
     /// # Errors
     ///
-    /// If it does not run, or does not end, or says that it failed.
+    /// Fails if the server is not running, does not exit, or exits with an error.
     pub fn stop(&mut self) -> anyhow::Result<()> {
         let status = self.end(Signal::SIGTERM)?;
         ensure!(status.success(), "{status}\n{}", self.output());
         Ok(())
     }
 
-    /// Waits until it has ended, having been told to by [`Self::signal`].
+    /// Waits for the server to exit after a call to [`Self::signal`].
     ///
     /// # Errors
     ///
-    /// If it does not run, or does not end.
+    /// Fails if the server is not running or does not exit.
     pub fn reap(&mut self) -> anyhow::Result<ExitStatus> {
         let mut process = self.process.take().context("it does not run")?;
         let status = process.wait();
@@ -201,22 +195,22 @@ impl TestNode {
         status
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the server.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the server is not running.
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
         self.process()?.signal(signal)
     }
 
-    /// Starts a container; a former one with the same id is replaced.
+    /// Starts a container with these DNS names, replacing any container with the same ID.
     pub fn run(&mut self, id: &str, names: &[&str]) {
         self.put(id, names);
         self.engine.control().start(id);
     }
 
-    /// Adds a container that runs, of which no event tells.
+    /// Adds a running container without emitting an event.
     pub fn put(&mut self, id: &str, names: &[&str]) {
         let label = names.join(",");
         let container = FakeContainer::new(id, LABEL, &label);
@@ -232,60 +226,60 @@ impl TestNode {
         self.engine.control().destroy(id);
     }
 
-    /// Removes a container, of which no event tells.
+    /// Removes a container without emitting an event.
     pub fn forget(&mut self, id: &str) {
         self.containers.remove(id);
         self.engine.control().forget(id);
     }
 
-    /// The names of each of its containers.
+    /// Returns the DNS names of each container, by container ID.
     pub fn containers(&self) -> &BTreeMap<String, Vec<String>> {
         &self.containers
     }
 
-    /// Every name that a container of it ever had.
+    /// Returns every name that any container of this node has ever had.
     pub fn known_names(&self) -> &BTreeSet<String> {
         &self.known
     }
 
-    /// Does other things to its engine's containers.
+    /// Returns a handle for other operations on the engine's containers.
     pub fn control(&self) -> EngineControl {
         self.engine.control()
     }
 
-    /// Ends its engine; the containers stay.
+    /// Stops the fake engine. Its containers are kept.
     pub fn stop_engine(&mut self) {
         self.engine.stop();
     }
 
-    /// Starts its engine again.
+    /// Restarts the fake engine.
     ///
     /// # Errors
     ///
-    /// If its socket cannot be bound.
+    /// Fails if its socket cannot be bound.
     pub fn resume_engine(&mut self) -> anyhow::Result<()> {
         self.engine.resume()
     }
 
-    /// Asks it.
+    /// Returns the DNS client that is connected to this node.
     pub fn probe(&self) -> &NodeProbe {
         &self.probe
     }
 
-    /// What it says about a name.
+    /// Queries the node for the A records of `name`.
     ///
     /// # Errors
     ///
-    /// If it says nothing for a second.
+    /// Fails if no response arrives within one second.
     pub fn query(&self, name: &str) -> anyhow::Result<ProbeReply> {
         self.probe.query(name)
     }
 
-    /// Begins to ask it much.
+    /// Starts a load generator against this node.
     ///
     /// # Errors
     ///
-    /// See [`Load::start`].
+    /// See [`LoadGenerator::start`].
     pub fn load(
         &self,
         plan: &LoadPlan,
@@ -295,25 +289,25 @@ impl TestNode {
             .enter(|| LoadGenerator::start(self.host.dns, plan, validator))
     }
 
-    /// The members as it sees them.
+    /// Fetches the node's member list from `/members`.
     ///
     /// # Errors
     ///
-    /// If it does not say.
+    /// Fails if the request fails or the response is invalid.
     pub fn members(&self) -> anyhow::Result<Vec<MemberEntry>> {
         admin::members(&self.host)
     }
 
-    /// Status and body of an admin endpoint.
+    /// Fetches an admin endpoint and returns the status and body.
     ///
     /// # Errors
     ///
-    /// If it does not answer.
+    /// Fails if the node does not respond.
     pub fn get(&self, path: &str) -> anyhow::Result<(u16, String)> {
         admin::get(&self.host, path)
     }
 
-    /// The members as it tells them, for people.
+    /// Formats the node's member list for an error message.
     pub fn show_members(&self) -> String {
         match admin::get(&self.host, "/members") {
             Ok((_, body)) => body.replace("},", "},\n"),
@@ -321,34 +315,34 @@ impl TestNode {
         }
     }
 
-    /// All its metrics.
+    /// Fetches the text of `/metrics`.
     ///
     /// # Errors
     ///
-    /// If it does not say.
+    /// Fails if the request fails.
     pub fn metrics(&self) -> anyhow::Result<String> {
         let (status, body) = admin::get(&self.host, "/metrics")?;
         ensure!(status == 200, "/metrics: {status}");
         Ok(body)
     }
 
-    /// The sum of the series of a metric that have all of these labels.
+    /// Returns the sum of the series of the metric `name` that have all of `labels`.
     ///
     /// # Errors
     ///
-    /// If it does not say.
+    /// Fails if the request fails.
     pub fn metric(&self, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
         admin::metric(&self.host, name, labels)
     }
 
-    /// Processor time that it has used in this life.
+    /// Returns the CPU time that the current server process has used.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the server is not running.
     pub fn cpu_time(&self) -> anyhow::Result<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.process()?.pid()))?;
-        // The name before it may hold anything, in parentheses.
+        // The process name is in parentheses and may contain any character.
         let (_, fields) = stat.rsplit_once(") ").context("no name")?;
         let mut fields = fields.split(' ').skip(11);
         let mut ticks = || fields.next()?.parse::<u64>().ok();
@@ -357,7 +351,7 @@ impl TestNode {
         Ok(Duration::from_millis(ticks * MILLIS_PER_TICK))
     }
 
-    /// Everything it wrote, in former lives too.
+    /// Returns all output lines, including those of earlier runs.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = self.past_output.clone();
         if let Some(process) = &self.process {
@@ -366,7 +360,7 @@ impl TestNode {
         lines
     }
 
-    /// The last of what it wrote.
+    /// Returns the last lines of output, for an error message.
     pub fn output(&self) -> String {
         let lines = self.lines();
         let skipped = lines.len().saturating_sub(MAX_OUTPUT_LINES);
@@ -374,12 +368,12 @@ impl TestNode {
         format!("{}:\n{}", self.settings.name, tail.join("\n"))
     }
 
-    /// Waits for a line that contains all of these, whatever the case.
+    /// Waits for an output line that contains all of `words`, ignoring case.
     ///
     /// # Errors
     ///
-    /// If it is not written, in three times as long as other things may take:
-    /// some are said only once they have lasted.
+    /// Fails after three times the usual timeout, because some conditions are logged only after
+    /// they have persisted.
     pub fn await_line(&self, words: &[&str]) -> anyhow::Result<String> {
         let has_all = |line: &String| {
             let line = line.to_lowercase();
@@ -392,24 +386,22 @@ impl TestNode {
             .with_context(|| format!("no line with {words:?}\n{}", self.output()))
     }
 
-    /// Ends it by a signal.
     fn end(&mut self, signal: Signal) -> anyhow::Result<ExitStatus> {
         self.signal(signal)?;
         self.reap()
     }
 }
 
-/// Label that names are in, which is one by default.
+/// The container label for DNS names, which is one of the defaults.
 const LABEL: &str = "joyride.host.name";
 
-/// What it writes when it has taken a new configuration.
+/// The log message of a successful reload.
 const RELOAD_SUCCEEDED: &str = "Reloading complete";
 
-/// What it writes when it has not.
+/// The log message of a failed reload.
 const RELOAD_FAILED: &str = "the old configuration stays";
 
-/// Length of a tick of the system's accounts, on every system of today.
+/// The length of a clock tick in `/proc/PID/stat`, which is the same on all current systems.
 const MILLIS_PER_TICK: u64 = 10;
 
-/// So many lines of its output are shown.
 const MAX_OUTPUT_LINES: usize = 60;

@@ -1,4 +1,4 @@
-//! Asks one server much and fast.
+//! A pipelining UDP client for checking many names on one server.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -18,15 +18,14 @@ use super::NodeHost;
 use crate::client::Query;
 use crate::process::clock;
 
-/// Asks one server over one socket, which keeps its place in the network
-/// whoever uses it.
+/// A DNS client for one node. Its socket stays in the node's network namespace, whichever thread
+/// uses it.
 #[derive(Debug)]
 pub struct NodeProbe {
-    /// The socket.
     socket: UdpSocket,
 }
 
-/// What a server said about a name.
+/// The response code and addresses that a node returned for a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeReply {
     /// The response code.
@@ -35,14 +34,12 @@ pub struct ProbeReply {
     pub addresses: BTreeSet<Ipv4Addr>,
 }
 
-// === impl Probe ===
-
 impl NodeProbe {
-    /// Will ask the node at a place.
+    /// Opens a socket connected to the node's DNS listener.
     ///
     /// # Errors
     ///
-    /// If there is no socket to be had.
+    /// Fails if the socket cannot be created.
     pub fn open(host: &NodeHost) -> anyhow::Result<Self> {
         let server = host.dns;
         ensure!(server.ip().is_loopback(), "{server} is not on loopback");
@@ -55,23 +52,23 @@ impl NodeProbe {
         Ok(Self { socket })
     }
 
-    /// What the server says about a name; an error if it says nothing.
+    /// Queries the A records of `name`.
     ///
     /// # Errors
     ///
-    /// If no answer comes within a second.
+    /// Fails if no response arrives within one second.
     pub fn query(&self, name: &str) -> anyhow::Result<ProbeReply> {
         self.sweep(&[name], Duration::from_secs(1))?
             .remove(name)
             .with_context(|| format!("no answer about {name}"))
     }
 
-    /// What the server says about names; what is not in the answer was not
-    /// answered in time.
+    /// Queries the A records of all `names`. Names that are not answered within `timeout` are
+    /// missing from the result.
     ///
     /// # Errors
     ///
-    /// If an answer cannot be read.
+    /// Fails if a response cannot be decoded.
     pub fn sweep(
         &self,
         names: &[&str],
@@ -79,15 +76,14 @@ impl NodeProbe {
     ) -> anyhow::Result<BTreeMap<String, ProbeReply>> {
         let mut replies = BTreeMap::new();
         let start = clock();
-        // What became of former queries would be told instead of sending the
-        // first of these.
+        // Clear any pending error from earlier queries, which would make the first send fail.
         self.socket.take_error()?;
         for window in names.chunks(WINDOW) {
             let mut waiting = BTreeMap::new();
             for name in window {
                 let query = Query::new(name, RecordType::A);
                 waiting.insert(query.message_id(), *name);
-                // Nobody listens: nobody will answer.
+                // The port is closed, so no response will arrive.
                 if let Err(error) = self.socket.send(&query.encode()?)
                     && error.kind() == ErrorKind::ConnectionRefused
                 {
@@ -98,7 +94,7 @@ impl NodeProbe {
             while !waiting.is_empty() && start.elapsed() < timeout {
                 let length = match self.socket.recv(&mut buffer) {
                     Ok(length) => length,
-                    // Nobody listens: nobody will answer.
+                    // The port is closed, so no response will arrive.
                     Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
                         return Ok(replies);
                     }
@@ -106,7 +102,7 @@ impl NodeProbe {
                 };
                 let octets = buffer.get(..length).unwrap_or_default();
                 let response = Message::from_vec(octets).context("unreadable response")?;
-                // What answers nothing is late, from the window before.
+                // An unknown ID is a late response to an earlier window.
                 if let Some(name) = waiting.remove(&response.metadata.id) {
                     replies.insert(name.to_owned(), ProbeReply::from_message(&response));
                 }
@@ -116,11 +112,9 @@ impl NodeProbe {
     }
 }
 
-// === impl Reply ===
-
 impl ProbeReply {
-    /// Whether it says that a name has exactly these addresses, or that there
-    /// is no such name if these are none.
+    /// Returns whether the reply contains exactly `addresses`, or is NXDOMAIN if `addresses` is
+    /// empty.
     pub fn has_exactly(&self, addresses: &BTreeSet<Ipv4Addr>) -> bool {
         let expected = if addresses.is_empty() {
             ResponseCode::NXDomain
@@ -130,7 +124,6 @@ impl ProbeReply {
         self.rcode == expected && self.addresses == *addresses
     }
 
-    /// What a response says.
     fn from_message(response: &Message) -> Self {
         let address = |data: &RData| match data {
             RData::A(address) => Some(address.0),
@@ -147,8 +140,9 @@ impl ProbeReply {
     }
 }
 
-/// Queries under way at a time: their answers fit into the buffer of a socket.
+/// The maximum number of outstanding queries, chosen so that their responses fit in the socket
+/// buffer.
 const WINDOW: usize = 64;
 
-/// How long one look for an answer takes.
+/// The timeout of one receive call.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

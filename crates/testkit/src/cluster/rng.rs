@@ -1,21 +1,18 @@
-//! Numbers that look random and are the same in every run.
+//! Deterministic pseudo-random numbers for tests.
 
-/// A sequence of numbers that its seed decides (`SplitMix64`).
+/// A seeded pseudo-random number generator (`SplitMix64`).
 #[derive(Clone, Debug)]
 pub struct SeededRng {
-    /// Where the sequence is.
     state: u64,
 }
 
-// === impl Dice ===
-
 impl SeededRng {
-    /// The sequence of a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Self {
         Self { state: seed }
     }
 
-    /// The next number.
+    /// Returns the next pseudo-random number.
     pub fn next_u64(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut word = self.state;
@@ -24,13 +21,13 @@ impl SeededRng {
         word ^ (word >> 31)
     }
 
-    /// The next number, below a limit.
+    /// Returns a pseudo-random number in `0..limit`, or 0 if `limit` is 0.
     pub fn below(&mut self, limit: usize) -> usize {
         let limit = u64::try_from(limit.max(1)).unwrap_or(u64::MAX);
         usize::try_from(self.next_u64() % limit).unwrap_or_default()
     }
 
-    /// Some octets.
+    /// Returns `count` pseudo-random bytes.
     pub fn octets(&mut self, count: usize) -> Vec<u8> {
         let mut octets = Vec::with_capacity(count + 8);
         while octets.len() < count {

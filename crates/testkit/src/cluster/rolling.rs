@@ -1,4 +1,4 @@
-//! All nodes are restarted, one after another, while all are asked.
+//! A rolling restart of a test cluster under query load.
 
 use std::time::Duration;
 
@@ -11,25 +11,23 @@ use crate::client::LoadReport;
 use crate::process::clock;
 use crate::process::pause;
 
-/// What became of the queries.
+/// The results of a rolling restart.
 #[derive(Debug, Default)]
 pub struct RollingRestartReport {
-    /// Queries sent.
+    /// The number of queries sent.
     pub sent: usize,
-    /// Queries without an answer.
+    /// The number of queries that got no response.
     pub lost: usize,
-    /// Wrong answers, each with its node.
+    /// A description of each wrong response, including its node.
     pub wrong: Vec<String>,
-    /// From the signal to being ready again.
+    /// The times from the stop signal until the node was ready again.
     pub restarts: DurationSeries,
-    /// From being ready again to everybody knowing everything.
+    /// The times from being ready again until all nodes served all names.
     pub settled: DurationSeries,
 }
 
-// === impl Rolled ===
-
 impl RollingRestartReport {
-    /// Adds what became of the queries to a node.
+    /// Adds the results of the load against node `number`.
     fn add(&mut self, number: usize, report: &LoadReport) {
         self.sent += report.sent;
         self.lost += report.lost;
@@ -40,17 +38,16 @@ impl RollingRestartReport {
     }
 }
 
-/// Restarts every node, each while all others are asked `rate` times a second
-/// for every name.
+/// Restarts the nodes one at a time, while each running node receives `rate` queries per second
+/// that cycle through all names.
 ///
-/// Nobody asks a node that is down: from the signal to end until it says that
-/// it is ready. The names that it alone has may be gone meanwhile; all others
-/// have to be answered as ever, and after it is back and everybody knows it,
-/// its own as well.
+/// A node is not queried between the stop signal and becoming ready. Names that only this node
+/// provides may be missing during that time. All other names must be answered correctly throughout,
+/// and the node's own names too once the cluster has converged.
 ///
 /// # Errors
 ///
-/// If a node does not end, start or come back.
+/// Fails if a node does not stop, start or rejoin.
 pub fn restart_all(cluster: &mut TestCluster, rate: u32) -> anyhow::Result<RollingRestartReport> {
     let all = cluster.all();
     let expected = cluster.expected(&all);
@@ -80,7 +77,7 @@ pub fn restart_all(cluster: &mut TestCluster, rate: u32) -> anyhow::Result<Rolli
         results
             .settled
             .add(cluster.settle(&all, &expected, REJOIN_TIMEOUT)?);
-        // Answers from before are judged by then.
+        // Give responses that are still in flight time to be checked against the old bounds.
         pause(Duration::from_millis(100));
         bounds.set(expected.clone(), expected.clone());
         pause(PAUSE_BETWEEN_RESTARTS);
@@ -93,7 +90,6 @@ pub fn restart_all(cluster: &mut TestCluster, rate: u32) -> anyhow::Result<Rolli
     Ok(results)
 }
 
-/// Begins to ask a node.
 fn start_load(
     cluster: &TestCluster,
     number: usize,
@@ -105,11 +101,10 @@ fn start_load(
     cluster.node(number).load(plan, validator)
 }
 
-/// How long all goes on between two restarts.
 const PAUSE_BETWEEN_RESTARTS: Duration = Duration::from_millis(700);
 
-/// How long a node may take to be known everywhere again.
+/// The time allowed for the cluster to converge after a restart.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Longer than all of it.
+/// The planned duration of each load, longer than the whole rolling restart.
 const MAX_LOAD_DURATION: Duration = Duration::from_secs(120);

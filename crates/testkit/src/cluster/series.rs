@@ -1,34 +1,31 @@
-//! Times of repeated tries.
+//! Statistics over repeated time measurements.
 
 use std::fmt;
 use std::time::Duration;
 
-/// Times of repeated tries, of which the median and the worst are told.
+/// A series of measured durations, summarized by its median and maximum.
 #[derive(Clone, Debug, Default)]
 pub struct DurationSeries {
-    /// The times, as they came.
     times: Vec<Duration>,
 }
 
-// === impl Series ===
-
 impl DurationSeries {
-    /// Adds a time.
+    /// Adds a measurement.
     pub fn add(&mut self, time: Duration) {
         self.times.push(time);
     }
 
-    /// How many there are.
+    /// Returns the number of measurements.
     pub fn len(&self) -> usize {
         self.times.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no measurements.
     pub fn is_empty(&self) -> bool {
         self.times.is_empty()
     }
 
-    /// The least time that half of them do not exceed; zero of none.
+    /// Returns the lower median, or zero if the series is empty.
     pub fn median(&self) -> Duration {
         let mut sorted = self.times.clone();
         sorted.sort_unstable();
@@ -36,7 +33,7 @@ impl DurationSeries {
         sorted.get(middle).copied().unwrap_or_default()
     }
 
-    /// The longest; zero of none.
+    /// Returns the maximum, or zero if the series is empty.
     pub fn worst(&self) -> Duration {
         self.times.iter().copied().max().unwrap_or_default()
     }

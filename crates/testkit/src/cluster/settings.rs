@@ -1,4 +1,4 @@
-//! What a node is told.
+//! The configuration of a test node.
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -6,37 +6,35 @@ use std::net::Ipv4Addr;
 use super::NodeHost;
 use crate::process::ProcessBuilder;
 
-/// What a node is told, for its next start.
+/// The configuration and environment that a test node is started with.
 #[derive(Clone, Debug)]
 pub struct NodeSettings {
-    /// Its `node_name`.
+    /// The value of `node_name`.
     pub name: String,
-    /// Where its names point.
+    /// The address that the node's names resolve to.
     pub host_ip: Ipv4Addr,
-    /// Its `cluster_seeds`; none for discovery.
+    /// The value of `cluster_seeds`. If empty, discovery is used.
     pub seeds: Vec<String>,
-    /// Its `cluster_port`.
+    /// The value of `cluster_port`.
     pub gossip_port: u16,
-    /// Further properties of `docker-cluster`, a line each.
+    /// Additional properties of `docker-cluster`, one per line.
     pub properties: Vec<String>,
-    /// Further directives of its server block, a line each.
+    /// Additional directives of the server block, one per line.
     pub directives: Vec<String>,
-    /// Its environment.
+    /// The environment variables, as names and values.
     pub environment: Vec<(String, String)>,
-    /// A Corefile to use instead, in which [`Self::DOCKER_SOCKET`] and
-    /// [`Self::HOST_IP`] are filled in.
+    /// A Corefile to use instead of the generated one. [`Self::DOCKER_SOCKET`] and
+    /// [`Self::HOST_IP`] are substituted in it.
     pub corefile: Option<String>,
 }
 
-// === impl Settings ===
-
 impl NodeSettings {
-    /// Stands in a Corefile for the address of the node's engine.
+    /// The Corefile placeholder for the address of the node's Docker Engine.
     pub const DOCKER_SOCKET: &str = "DOCKER_SOCKET";
-    /// Stands in a Corefile for the address that the node's names point to.
+    /// The Corefile placeholder for the address that the node's names resolve to.
     pub const HOST_IP: &str = "HOST_IP";
 
-    /// What the node with a number is told unless the test has other ideas.
+    /// Creates the default settings for node `number`.
     pub fn new(number: usize) -> Self {
         let last = u8::try_from(number + 1).unwrap_or(u8::MAX);
         Self {
@@ -56,13 +54,13 @@ impl NodeSettings {
         self.properties.push(line.to_owned());
     }
 
-    /// Sets a variable of the environment.
+    /// Sets an environment variable, replacing any earlier value.
     pub fn set(&mut self, name: &str, value: &str) {
         self.environment.retain(|(other, _)| other != name);
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
-    /// Tells a program all that.
+    /// Adds the Corefile and the environment to a launch command.
     pub(super) fn apply(
         &self,
         launch: ProcessBuilder,
@@ -77,7 +75,7 @@ impl NodeSettings {
             })
     }
 
-    /// The Corefile of a node at a place.
+    /// Returns the node's Corefile, either custom or generated.
     pub(super) fn text(&self, host: &NodeHost, socket: &str) -> String {
         match &self.corefile {
             Some(text) => text
@@ -87,7 +85,7 @@ impl NodeSettings {
         }
     }
 
-    /// The Corefile of a node that has none of its own.
+    /// Generates a Corefile from the settings.
     fn generate(&self, host: &NodeHost, socket: &str) -> String {
         let mut text = format!(".:{} {{\n", host.dns.port());
         if host.namespace.is_none() {
@@ -124,5 +122,4 @@ impl NodeSettings {
     }
 }
 
-/// Port of the gossip unless a test says otherwise.
 const DEFAULT_GOSSIP_PORT: u16 = 7946;

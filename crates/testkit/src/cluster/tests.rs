@@ -1,4 +1,4 @@
-//! Tests of what is judged, without servers.
+//! Tests of the cluster helpers that need no running server.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -13,13 +13,11 @@ use super::NodeSettings;
 use super::ProbeReply;
 use crate::process::ProcessBuilder;
 
-/// An address.
 const ONE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
-/// Another.
 const TWO: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 2);
 
-/// A reply with these addresses, NXDOMAIN without any.
+/// Builds a reply with these addresses, or NXDOMAIN if there are none.
 fn reply(addresses: &[Ipv4Addr]) -> ProbeReply {
     let rcode = if addresses.is_empty() {
         ResponseCode::NXDomain
@@ -32,7 +30,7 @@ fn reply(addresses: &[Ipv4Addr]) -> ProbeReply {
     }
 }
 
-/// A verdict on replies, where `both` has two addresses and `gone` none.
+/// Compares replies with expected records in which `both` has two addresses and `gone` has none.
 fn compare(both: Option<ProbeReply>, gone: Option<ProbeReply>) -> AnswerDiff {
     let mut expected = ExpectedRecords::default();
     expected.add("both", ONE);

@@ -1,4 +1,4 @@
-//! One connection to the fake engine: one request, one answer.
+//! Serves one connection to the fake engine: one request and one response.
 
 use std::io;
 use std::sync::Arc;
@@ -15,16 +15,13 @@ use super::EngineRequest;
 use super::EventStreamItem;
 use super::FakeDockerShared;
 
-/// Longest head of a request that is read, in lines.
+/// The maximum number of header lines in a request.
 const MAX_HEADER_LINES: usize = 100;
 
-/// An open event stream.
+/// A guard that counts one open event stream.
 struct SubscriptionGuard(Arc<FakeDockerShared>);
 
-// === impl Subscription ===
-
 impl SubscriptionGuard {
-    /// Counts a stream.
     fn new(shared: &Arc<FakeDockerShared>) -> Self {
         shared.subscribers.send_modify(|open| *open += 1);
         Self(Arc::clone(shared))
@@ -39,13 +36,11 @@ impl Drop for SubscriptionGuard {
     }
 }
 
-/// Serves a connection.
 pub(super) async fn serve(stream: UnixStream, shared: Arc<FakeDockerShared>) {
-    // What goes wrong here is for the client to notice.
+    // Errors are left for the client to detect.
     let _ = answer(stream, shared).await;
 }
 
-/// Reads a request and answers it.
 async fn answer(mut stream: UnixStream, shared: Arc<FakeDockerShared>) -> io::Result<()> {
     let Some(request) = read_head(&mut stream).await? else {
         return Ok(());
@@ -127,7 +122,7 @@ async fn inspect(
     }
 }
 
-/// Answers `/events`: the past from `since` on, then the present.
+/// Serves `/events`: replays past events from `since`, then streams new ones.
 async fn events(
     stream: &mut UnixStream,
     shared: &Arc<FakeDockerShared>,
@@ -171,13 +166,14 @@ async fn events(
                 Ok(EventStreamItem::Cut(octets)) => return write_chunk(stream, &octets).await,
                 Err(_) => return Ok(()),
             },
-            // The client sends nothing more: it can only have gone.
+            // The client sends nothing after its request, so a completed read means that it
+            // disconnected.
             _ = tokio::io::AsyncReadExt::read(stream, &mut closed) => return Ok(()),
         }
     }
 }
 
-/// Reads the head of a request.
+/// Reads the request line and headers. Returns `None` if they are malformed or too long.
 async fn read_head(stream: &mut UnixStream) -> io::Result<Option<EngineRequest>> {
     let mut lines = BufReader::new(stream).lines();
     let Some(first) = lines.next_line().await? else {
@@ -200,7 +196,7 @@ async fn read_head(stream: &mut UnixStream) -> io::Result<Option<EngineRequest>>
     Ok(None)
 }
 
-/// A path without the API version before it.
+/// Strips the API version prefix from a path.
 fn unversioned(path: &str) -> &str {
     let is_version = |word: &str| word.starts_with('v') && word.contains('.');
     match path
@@ -214,19 +210,17 @@ fn unversioned(path: &str) -> &str {
     }
 }
 
-/// Reads a time as clients write it: seconds, perhaps with nanoseconds.
+/// Parses a Unix time in seconds with an optional fraction, and returns it in nanoseconds.
 fn nanos(text: &str) -> Option<u128> {
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let fraction: u128 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
     Some(seconds.parse::<u128>().ok()? * 1_000_000_000 + fraction)
 }
 
-/// Writes an answer in JSON.
 async fn write_json(stream: &mut UnixStream, status: u16, body: &Value) -> io::Result<()> {
     write(stream, status, "application/json", &body.to_string()).await
 }
 
-/// Writes an answer.
 async fn write(stream: &mut UnixStream, status: u16, kind: &str, body: &str) -> io::Result<()> {
     let length = body.len();
     let answer = format!(
@@ -236,7 +230,7 @@ async fn write(stream: &mut UnixStream, status: u16, kind: &str, body: &str) -> 
     stream.write_all(answer.as_bytes()).await
 }
 
-/// Writes a chunk of an answer whose length is not known.
+/// Writes one chunk of a chunked response.
 async fn write_chunk(stream: &mut UnixStream, octets: &[u8]) -> io::Result<()> {
     let mut chunk = format!("{:x}\r\n", octets.len()).into_bytes();
     chunk.extend_from_slice(octets);

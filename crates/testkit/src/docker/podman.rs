@@ -4,10 +4,8 @@ use serde_json::{Value, json};
 
 use super::{EngineControl, unix_nanos};
 
-// === impl EngineControl ===
-
 impl EngineControl {
-    /// Begins a health check. The event has the status from before the check.
+    /// Begins a health check. The emitted event carries the status from before the check.
     pub fn begin_podman_check(&self, id: &str) {
         let health = self
             .shared
@@ -20,7 +18,7 @@ impl EngineControl {
         self.emit_podman(id, event);
     }
 
-    /// Ends a health check with a result. There is no event for that.
+    /// Ends a health check with a result. Podman emits no event for this.
     pub fn end_podman_check(&self, id: &str, health: &str) {
         if let Some(container) = self.shared.state().containers.get_mut(id) {
             container.health = Some(health.to_owned());

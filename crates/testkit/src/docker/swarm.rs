@@ -1,4 +1,4 @@
-//! The swarm that the fake engine manages.
+//! The swarm managed by the fake Docker Engine.
 
 use std::collections::BTreeMap;
 
@@ -9,29 +9,26 @@ use serde_json::json;
 /// 10.0.1.N in the network `web_lan`.
 #[derive(Clone, Debug)]
 pub struct FakeService {
-    /// Its name, which is its id as well.
+    /// The service name, which is also its ID.
     pub(super) name: String,
-    /// Its labels.
     labels: BTreeMap<String, String>,
-    /// How its port is published: `ingress` or `host`.
+    /// The publish mode of the service's port: `ingress` or `host`.
     mode: &'static str,
-    /// The nodes on which its tasks run.
+    /// The numbers of the nodes that run the service's tasks.
     nodes: Vec<u8>,
 }
 
-/// The swarm.
+/// The services of the fake Docker Engine's swarm.
 #[derive(Debug, Default)]
 pub(super) struct FakeSwarm {
     /// Services by name.
     pub(super) services: BTreeMap<String, FakeService>,
-    /// Status and message with which requests are refused, if they are.
+    /// The status and message with which swarm requests fail, if set.
     pub(super) refusal: Option<(u16, &'static str)>,
 }
 
-// === impl FakeService ===
-
 impl FakeService {
-    /// A service with one label, a port in the routing mesh and a task on node 1.
+    /// Creates a service with one label, a port in the routing mesh and a task on node 1.
     pub fn new(name: &str, label: &str, value: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -41,14 +38,14 @@ impl FakeService {
         }
     }
 
-    /// With one more label.
+    /// Adds a label.
     #[must_use]
     pub fn with(mut self, label: &str, value: &str) -> Self {
         self.labels.insert(label.to_owned(), value.to_owned());
         self
     }
 
-    /// With its port published by `mode=host`.
+    /// Publishes the service's port with `mode=host`.
     #[must_use]
     pub fn with_host_port(self) -> Self {
         Self {
@@ -57,7 +54,7 @@ impl FakeService {
         }
     }
 
-    /// With its tasks on these nodes.
+    /// Places the service's tasks on these nodes.
     #[must_use]
     pub fn on(self, nodes: &[u8]) -> Self {
         Self {
@@ -66,7 +63,6 @@ impl FakeService {
         }
     }
 
-    /// The service, as `/services` shows it.
     fn to_json(&self) -> Value {
         json!({
             "ID": self.name,
@@ -75,7 +71,6 @@ impl FakeService {
         })
     }
 
-    /// Its tasks, as `/tasks` shows them.
     fn tasks(&self) -> impl Iterator<Item = Value> {
         self.nodes.iter().map(|node| {
             let network = |name: &str, subnet: u8| {
@@ -95,10 +90,8 @@ impl FakeService {
     }
 }
 
-// === impl Swarm ===
-
 impl FakeSwarm {
-    /// Status and body of the answer to `/services`, `/tasks` or `/nodes`.
+    /// Returns the status and body of the response to `/services`, `/tasks` or `/nodes`.
     pub(super) fn answer(&self, path: &str) -> (u16, Value) {
         let node = |node: u8| {
             let status = json!({ "State": "ready", "Addr": format!("192.0.2.{node}") });

@@ -1,4 +1,4 @@
-//! One request to the fake API server.
+//! Serves one request to the fake Kubernetes API server.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
@@ -11,19 +11,15 @@ use super::discovery::{FakeResourceKind, KINDS, document};
 use super::{ApiFault, FakeKubernetesShared, FakeKubernetesState, ObjectKey};
 use crate::process::clock;
 
-/// A request for a list or a watch.
+/// A list or watch request to the fake Kubernetes API server.
 struct ListOrWatchRequest<'a> {
-    /// The kind.
     kind: &'static FakeResourceKind,
-    /// Its version.
     version: &'static str,
-    /// The namespace; empty for all.
+    /// The namespace, or an empty string for all namespaces.
     namespace: &'a str,
-    /// The query.
     query: &'a str,
 }
 
-/// Answers one request.
 pub(super) fn serve(mut stream: &TcpStream, shared: &FakeKubernetesShared) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let lines = BufReader::new(stream).lines().map_while(Result::ok);
@@ -91,28 +87,27 @@ pub(super) fn serve(mut stream: &TcpStream, shared: &FakeKubernetesShared) -> io
     )
 }
 
-// === impl Request ===
-
 impl ListOrWatchRequest<'_> {
-    /// The value of a parameter.
+    /// Returns the value of a query parameter.
     fn parameter(&self, name: &str) -> Option<&str> {
         self.query
             .split('&')
             .find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
     }
 
-    /// The value of a parameter that is a number.
+    /// Returns the value of a numeric query parameter.
     fn number(&self, name: &str) -> Option<usize> {
         self.parameter(name)?.parse().ok()
     }
 
-    /// Whether it is about an object.
+    /// Returns whether an object has the requested kind and namespace.
     fn selects(&self, [kind, namespace, _]: &ObjectKey) -> bool {
         kind == self.kind.name && (self.namespace.is_empty() || namespace == self.namespace)
     }
 
-    /// A page. The token for the next has the resource version of the first and the last key, with
-    /// a character between them that has to be escaped.
+    /// Builds one page of a list, or returns `None` if the continue token is invalid. A token
+    /// contains the resource version of the first page and the last key, separated by a character
+    /// that needs URL escaping.
     fn page(&self, state: &FakeKubernetesState) -> Option<String> {
         let first = format!("{}%2B%2B", state.revision());
         let token = self
@@ -148,7 +143,7 @@ impl ListOrWatchRequest<'_> {
         ))
     }
 
-    /// Sends events until the watch is to end.
+    /// Streams events until the watch times out or is ended by the test.
     fn watch(
         &self,
         mut stream: &TcpStream,
@@ -199,7 +194,8 @@ impl ListOrWatchRequest<'_> {
         }
     }
 
-    /// The events since a resource version, and a bookmark behind the last ones.
+    /// Formats the events after resource version `since`, followed by a bookmark if `is_last` is
+    /// set.
     fn events(&self, state: &FakeKubernetesState, since: usize, is_last: bool) -> String {
         let line =
             |action: &str, object: &str| format!("{{\"type\":\"{action}\",\"object\":{object}}}\n");
@@ -226,15 +222,15 @@ impl ListOrWatchRequest<'_> {
     }
 }
 
-/// The object that tells of an error.
+/// Builds a `Status` object for an error code.
 fn status(code: u16) -> Value {
     json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code})
 }
 
-/// Sends nothing until the client gives up.
+/// Discards input and sends nothing until the client disconnects.
 fn stay_silent(mut stream: &TcpStream) -> io::Result<()> {
     io::copy(&mut stream, &mut io::sink()).map(drop)
 }
 
-/// The fields of every response.
+/// The headers of every response.
 const COMMON_HEADERS: &str = "Content-Type: application/json\r\nConnection: close\r\n";

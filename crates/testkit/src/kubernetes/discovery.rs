@@ -1,23 +1,20 @@
-//! The kinds that the fake has, and the documents that tell kubectl of them.
+//! The resource kinds of the fake API server, and the discovery documents that kubectl needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-/// A kind.
+/// A Kubernetes resource kind that the fake API server supports.
 pub(super) struct FakeResourceKind {
-    /// Its name.
     pub(super) name: &'static str,
-    /// Its group.
+    /// The API group, which is empty for the core group.
     group: &'static str,
-    /// Its usual version.
+    /// The API version that is installed by default.
     pub(super) version: &'static str,
 }
 
-/// The group of the Gateway API.
 const GATEWAY_API_GROUP: &str = "gateway.networking.k8s.io";
 
-/// All kinds.
 pub(super) const KINDS: &[FakeResourceKind] = &[
     FakeResourceKind::new("Service", "", "v1"),
     FakeResourceKind::new("Node", "", "v1"),
@@ -34,10 +31,7 @@ pub(super) const KINDS: &[FakeResourceKind] = &[
     FakeResourceKind::new("UDPRoute", GATEWAY_API_GROUP, "v1"),
 ];
 
-// === impl Kind ===
-
 impl FakeResourceKind {
-    /// A kind.
     const fn new(name: &'static str, group: &'static str, version: &'static str) -> Self {
         Self {
             name,
@@ -46,14 +40,14 @@ impl FakeResourceKind {
         }
     }
 
-    /// Its `apiVersion`.
+    /// Returns the kind's `apiVersion` for a version.
     pub(super) fn api(&self, version: &str) -> String {
         format!("{}/{version}", self.group)
             .trim_start_matches('/')
             .to_owned()
     }
 
-    /// The namespace of a path that is one of its lists; empty for all.
+    /// If `path` lists this kind, returns its namespace, which is empty for all namespaces.
     pub(super) fn namespace<'p>(&self, version: &str, path: &'p str) -> Option<&'p str> {
         match path
             .strip_prefix(&self.root(version))?
@@ -70,7 +64,7 @@ impl FakeResourceKind {
         !matches!(self.name, "Node" | "Namespace")
     }
 
-    /// The path of its group.
+    /// Returns the URL path of the kind's API group and version.
     fn root(&self, version: &str) -> String {
         format!(
             "/api{}/{}",
@@ -79,13 +73,13 @@ impl FakeResourceKind {
         )
     }
 
-    /// Its name in paths.
+    /// Returns the plural resource name used in URL paths.
     fn resource(&self) -> String {
         self.name.to_lowercase() + if self.name.ends_with('s') { "es" } else { "s" }
     }
 }
 
-/// The document at a path, with the kinds installed in these versions.
+/// Returns the discovery document at `path`, given the installed version of each kind.
 pub(super) fn document(path: &str, versions: &BTreeMap<&str, &str>) -> Option<Value> {
     let kinds = || {
         KINDS

@@ -1,5 +1,5 @@
-//! Objects as the API has them. A name is `NAMESPACE/NAME`, or one in `prod`; lists are separated
-//! by spaces.
+//! Builders for Kubernetes objects as JSON. A name is `NAMESPACE/NAME`, or just `NAME` for the
+//! namespace `prod`. Lists are separated by spaces.
 
 use std::net::IpAddr;
 
@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use super::discovery::KINDS;
 
-/// Changes to an object.
+/// Builder-style modifications of a Kubernetes object in JSON.
 pub trait ObjectEditExt: Sized {
-    /// The object with a value at a path such as `spec.ports.0.port`.
+    /// Sets the value at a dotted path such as `spec.ports.0.port`.
     #[must_use]
     fn with(self, path: &str, value: impl Into<Value>) -> Self;
 
-    /// The object with an annotation. A key without a dot is one of external-dns.
+    /// Sets an annotation. A key without a dot gets the external-dns prefix.
     #[must_use]
     fn annotated(self, key: &str, value: &str) -> Self;
 }
@@ -40,7 +40,7 @@ impl ObjectEditExt for Value {
     }
 }
 
-/// An object with nothing but its name.
+/// Builds an object that has only a kind and a name.
 pub fn object(kind: &str, name: &str) -> Value {
     let (namespace, name) = name.split_once('/').unwrap_or(("prod", name));
     let api = KINDS
@@ -50,7 +50,7 @@ pub fn object(kind: &str, name: &str) -> Value {
     json!({"apiVersion": api, "kind": kind, "metadata": {"namespace": namespace, "name": name}})
 }
 
-/// A Service of type `LoadBalancer`.
+/// Builds a Service of type `LoadBalancer` with the addresses or host names in `status`.
 pub fn service(name: &str, status: &str) -> Value {
     with_load_balancer("Service", name, status).with(
         "spec",
@@ -58,7 +58,7 @@ pub fn service(name: &str, status: &str) -> Value {
     )
 }
 
-/// A headless Service.
+/// Builds a headless Service.
 pub fn headless(name: &str) -> Value {
     service(name, "")
         .with("spec.type", "ClusterIP")
@@ -66,7 +66,8 @@ pub fn headless(name: &str) -> Value {
         .with("spec.clusterIP", "None")
 }
 
-/// The EndpointSlice of a Service: pods `pN` at 192.0.2.N on Nodes `nN`, and whether each is ready.
+/// Builds the EndpointSlice of a Service. Pod `pN` has the address 192.0.2.N and runs on Node `nN`;
+/// `pods` gives the readiness of each.
 pub fn slice(service: &str, pods: &[bool]) -> Value {
     let endpoints = pods.iter().zip(1..).map(|(is_ready, n)| {
         json!({
@@ -83,7 +84,7 @@ pub fn slice(service: &str, pods: &[bool]) -> Value {
         .with("endpoints", Value::from_iter(endpoints))
 }
 
-/// A Node with an internal and an external address.
+/// Builds a Node with an internal and an external address.
 pub fn node(name: &str, internal: &str, external: &str) -> Value {
     let addresses = [
         ("Hostname", name),
@@ -96,13 +97,13 @@ pub fn node(name: &str, internal: &str, external: &str) -> Value {
     )
 }
 
-/// An Ingress.
+/// Builds an Ingress for `hosts` with the load balancer addresses in `status`.
 pub fn ingress(name: &str, hosts: &str, status: &str) -> Value {
     with_load_balancer("Ingress", name, status)
         .with("spec.rules", each(hosts, |host| json!({"host": host})))
 }
 
-/// A Gateway with HTTP listeners for all namespaces; `any` is one without a host name.
+/// Builds a Gateway with HTTP listeners for all namespaces. The listener `any` has no host name.
 pub fn gateway(name: &str, listeners: &str, status: &str) -> Value {
     let listener = |host: &str| {
         json!({
@@ -119,7 +120,7 @@ pub fn gateway(name: &str, listeners: &str, status: &str) -> Value {
         )
 }
 
-/// An `HTTPRoute` that its parents have accepted.
+/// Builds an `HTTPRoute` that its parents have accepted.
 pub fn route(name: &str, hosts: &str, parents: &str) -> Value {
     let parent = |text: &str| match text.split_once('/') {
         Some((namespace, name)) => json!({"namespace": namespace, "name": name}),
@@ -133,7 +134,7 @@ pub fn route(name: &str, hosts: &str, parents: &str) -> Value {
         .with("status.parents", each(parents, verdict))
 }
 
-/// A DNSEndpoint with one RRset, at a name below `example.org`.
+/// Builds a DNSEndpoint with one RRset, for a name under `example.org`.
 pub fn dns_endpoint(labels: &str, rtype: &str, targets: &[&str]) -> Value {
     let name = format!("{labels}.example.org");
     object("DNSEndpoint", &format!("{labels}-{rtype}").to_lowercase()).with(
@@ -142,7 +143,7 @@ pub fn dns_endpoint(labels: &str, rtype: &str, targets: &[&str]) -> Value {
     )
 }
 
-/// An object with the status of a load balancer.
+/// Builds an object with a load balancer status.
 fn with_load_balancer(kind: &str, name: &str, status: &str) -> Value {
     let entry = |text: &str| match text.parse::<IpAddr>() {
         Ok(_) => json!({"ip": text}),
@@ -151,7 +152,7 @@ fn with_load_balancer(kind: &str, name: &str, status: &str) -> Value {
     object(kind, name).with("status.loadBalancer.ingress", each(status, entry))
 }
 
-/// An array with a value for each word.
+/// Builds a JSON array with one value for each space-separated word.
 fn each(words: &str, value: impl Fn(&str) -> Value) -> Value {
     words.split_whitespace().map(value).collect()
 }

@@ -1,4 +1,4 @@
-//! What passes through a namespace, as the kernel sees it.
+//! Packet capture in a network namespace.
 
 use std::net::UdpSocket;
 use std::os::fd::OwnedFd;
@@ -21,37 +21,34 @@ use nix::sys::socket::sockopt::RcvBuf;
 
 use super::NetworkNamespace;
 
-/// Copies of all packets of a namespace, from its start until it is dropped.
-/// On a loopback interface each is seen twice: as it leaves, and as it comes.
+/// A recording of all packets in a namespace, which runs until it is dropped. On a loopback
+/// interface each packet appears twice: when sent and when received.
 #[derive(Debug)]
 pub struct PacketCapture {
-    /// The packets so far.
     packets: Arc<Mutex<Vec<CapturedPacket>>>,
-    /// Whether to end.
+    /// Whether the capture thread should exit.
     done: Arc<AtomicBool>,
 }
 
-/// One packet of IPv4.
+/// A captured IPv4 packet that carries TCP or UDP.
 #[derive(Clone, Debug)]
 pub struct CapturedPacket {
-    /// Whether it is of TCP; else it is of UDP.
+    /// `true` for TCP, `false` for UDP.
     pub is_tcp: bool,
-    /// Port that it is from.
+    /// The source port.
     pub from: u16,
-    /// Port that it is for.
+    /// The destination port.
     pub to: u16,
-    /// All of it, from the first octet of the IP header on.
+    /// The whole packet, starting with the IP header.
     pub octets: Vec<u8>,
 }
 
-// === impl Capture ===
-
 impl PacketCapture {
-    /// Begins to listen.
+    /// Starts capturing packets in a namespace.
     ///
     /// # Errors
     ///
-    /// If that is not allowed.
+    /// Fails if the process may not open a packet socket.
     pub fn start(namespace: &NetworkNamespace) -> anyhow::Result<Self> {
         let socket = namespace.enter(|| {
             let socket: OwnedFd = socket(
@@ -64,7 +61,7 @@ impl PacketCapture {
             setsockopt(&socket, RcvBuf, &RECEIVE_BUFFER)?;
             Ok(socket)
         })?;
-        // The descriptor is what matters: it is only read from.
+        // `UdpSocket` is only a convenient wrapper for reading from the descriptor.
         let socket = UdpSocket::from(socket);
         socket.set_read_timeout(Some(POLL_INTERVAL))?;
         let capture = Self {
@@ -88,11 +85,11 @@ impl PacketCapture {
         Ok(capture)
     }
 
-    /// The packets of UDP and TCP so far.
+    /// Returns the UDP and TCP packets captured so far.
     ///
     /// # Panics
     ///
-    /// If there are more than are kept: nothing could be said about the rest.
+    /// If the capture limit was reached, because the result would be incomplete.
     pub fn packets(&self) -> Vec<CapturedPacket> {
         let packets = self.packets.lock().unwrap_or_else(PoisonError::into_inner);
         assert!(packets.len() < MAX_PACKETS, "too many packets to keep");
@@ -106,10 +103,8 @@ impl Drop for PacketCapture {
     }
 }
 
-// === impl Packet ===
-
 impl CapturedPacket {
-    /// Reads a packet; `None` if it is of neither protocol.
+    /// Parses an IPv4 packet. Returns `None` unless it carries TCP or UDP.
     pub(super) fn read(octets: &[u8]) -> Option<Self> {
         let (&first, &protocol) = (octets.first()?, octets.get(9)?);
         if first >> 4 != 4 || !matches!(protocol, IP_PROTOCOL_TCP | IP_PROTOCOL_UDP) {
@@ -128,7 +123,7 @@ impl CapturedPacket {
         })
     }
 
-    /// Whether it has these octets somewhere.
+    /// Returns whether the packet contains this byte sequence.
     pub fn contains(&self, octets: &[u8]) -> bool {
         self.octets
             .windows(octets.len().max(1))
@@ -136,17 +131,14 @@ impl CapturedPacket {
     }
 }
 
-/// Protocol number.
 const IP_PROTOCOL_TCP: u8 = 6;
 
-/// Protocol number.
 const IP_PROTOCOL_UDP: u8 = 17;
 
-/// Most packets that are kept.
 const MAX_PACKETS: usize = 100_000;
 
-/// Octets that may wait to be read.
+/// The size of the packet socket's receive buffer in bytes.
 const RECEIVE_BUFFER: usize = 4 << 20;
 
-/// How often the reader looks whether it is to end.
+/// The interval at which the capture thread checks whether it should exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

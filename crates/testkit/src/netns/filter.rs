@@ -1,13 +1,12 @@
-//! What a host does not hear, in the words of `iptables-restore`.
+//! Generates `iptables-restore` rules that drop a host's incoming packets.
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 
-/// The whole filter of a host that hears nothing from some others, and loses a
-/// share of what comes.
+/// Returns the complete rule set for a host that drops all packets from `blocked_sources` and the
+/// fraction `loss` of all others.
 ///
-/// All of it is dropped where it arrives: whoever sends notices nothing, as on
-/// a real network.
+/// Packets are dropped on arrival, so the sender gets no error, as on a real network.
 pub(super) fn rules(blocked_sources: &[Ipv4Addr], loss: f64) -> String {
     let mut rules =
         String::from("*filter\n:INPUT ACCEPT [0:0]\n:FORWARD ACCEPT [0:0]\n:OUTPUT ACCEPT [0:0]\n");

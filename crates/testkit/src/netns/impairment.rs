@@ -1,7 +1,7 @@
-//! Packets that are late, out of order, or damaged.
+//! Delays, reorders and corrupts packets.
 //!
-//! Rules of iptables hand packets to a queue of the kernel (`-j NFQUEUE`); here
-//! they are taken out, and each is given back as a test decides.
+//! iptables rules divert packets to a kernel queue (`-j NFQUEUE`). This module reads them from the
+//! queue and reinjects each as the test decides.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -23,36 +23,34 @@ use super::capture::CapturedPacket;
 use crate::process::clock;
 use crate::process::pause;
 
-/// What happens to the packets of some ports, until it is dropped. Then they
-/// are lost.
+/// A packet interceptor that delays or modifies the traffic of some ports. After it is dropped,
+/// that traffic is lost.
 #[derive(Debug)]
 pub struct PacketImpairment {
-    /// How many packets came.
+    /// The number of packets intercepted.
     seen: Arc<AtomicUsize>,
-    /// Whether to end.
+    /// Whether the interceptor thread should exit.
     done: Arc<AtomicBool>,
 }
 
-/// What becomes of a packet.
+/// The action to take on an intercepted packet.
 #[derive(Clone, Debug)]
 pub enum PacketAction {
-    /// It goes on.
+    /// Deliver the packet unchanged.
     Pass,
-    /// It goes on after a while.
+    /// Deliver the packet after this delay.
     Delay(Duration),
-    /// Something else goes on in its place.
+    /// Deliver these bytes instead.
     Replace(Vec<u8>),
 }
 
-// === impl Weather ===
-
 impl PacketImpairment {
-    /// Has `judge` decide about all that comes from or for some ports, over
-    /// UDP and TCP.
+    /// Intercepts all incoming UDP and TCP packets from or to `ports`, and lets `decide` choose the
+    /// action for each.
     ///
     /// # Errors
     ///
-    /// If the kernel has no such queues, or `iptables` is missing.
+    /// Fails if the kernel does not support NFQUEUE or `iptables` is missing.
     pub fn start(
         namespace: &NetworkNamespace,
         ports: &[u16],
@@ -114,7 +112,7 @@ impl PacketImpairment {
         Ok(impairment)
     }
 
-    /// How many packets came.
+    /// Returns the number of packets intercepted so far.
     pub fn seen(&self) -> usize {
         self.seen.load(Ordering::Relaxed)
     }
@@ -126,8 +124,8 @@ impl Drop for PacketImpairment {
     }
 }
 
-/// The number of the queue; each namespace has its own.
+/// The NFQUEUE number. Queues are per namespace, so it cannot collide.
 const QUEUE: u16 = 0;
 
-/// How long the queue is left alone when there is nothing in it.
+/// The time to sleep when the queue is empty.
 const POLL_INTERVAL: Duration = Duration::from_micros(500);

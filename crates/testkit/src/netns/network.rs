@@ -1,4 +1,4 @@
-//! Hosts joined by a switch.
+//! A virtual network of hosts connected by a bridge.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -10,38 +10,32 @@ use anyhow::Context as _;
 use super::NetworkNamespace;
 use super::filter;
 
-/// Hosts joined by a switch, a /24 of their own.
+/// A virtual /24 network of hosts connected by a switch.
 ///
-/// They are numbered from 0; [`Network::address`] of each ends in its number
-/// plus 1. The default route of each leads to the switch, which forwards
-/// nothing.
+/// Hosts are numbered from 0, and the last octet of each [`VirtualNetwork::address`] is its number
+/// plus 1. Every host's default route points to the switch, which forwards nothing.
 #[derive(Debug)]
 pub struct VirtualNetwork {
-    /// The switch.
     switch: NetworkNamespace,
-    /// The hosts.
     hosts: Vec<VirtualHost>,
 }
 
-/// One host.
+/// One host of a virtual network, with its packet filter settings.
 #[derive(Debug)]
 struct VirtualHost {
-    /// Its network.
     namespace: Arc<NetworkNamespace>,
-    /// Numbers of the hosts that it does not hear.
+    /// The numbers of the hosts whose packets this host drops.
     blocked_sources: BTreeSet<usize>,
-    /// The share of packets that it loses.
+    /// The fraction of incoming packets that are dropped at random.
     loss: f64,
 }
 
-// === impl Network ===
-
 impl VirtualNetwork {
-    /// Joins so many hosts, 200 at most.
+    /// Creates a network of `count` hosts, at most 200.
     ///
     /// # Errors
     ///
-    /// If that is not allowed, or `ip` is missing.
+    /// Fails if the process lacks the privilege or `ip` is missing.
     pub fn start(count: usize) -> anyhow::Result<Self> {
         let switch = NetworkNamespace::new()?;
         let gateway = address(GATEWAY);
@@ -62,17 +56,17 @@ impl VirtualNetwork {
         Ok(network)
     }
 
-    /// How many hosts there are.
+    /// Returns the number of hosts.
     pub fn len(&self) -> usize {
         self.hosts.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the network has no hosts.
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty()
     }
 
-    /// The namespace of a host.
+    /// Returns the namespace of a host.
     ///
     /// # Panics
     ///
@@ -81,13 +75,13 @@ impl VirtualNetwork {
         Arc::clone(&self.hosts[host].namespace)
     }
 
-    /// The address of a host.
+    /// Returns the IPv4 address of a host.
     #[expect(clippy::unused_self, reason = "every network has the same addresses")]
     pub fn address(&self, host: usize) -> Ipv4Addr {
         address(host)
     }
 
-    /// Pulls the cable of a host.
+    /// Disconnects a host by taking its switch port down.
     ///
     /// # Errors
     ///
@@ -96,7 +90,7 @@ impl VirtualNetwork {
         self.set_port(host, "down")
     }
 
-    /// Plugs the cable of a host in again.
+    /// Reconnects a host by bringing its switch port up.
     ///
     /// # Errors
     ///
@@ -105,7 +99,7 @@ impl VirtualNetwork {
         self.set_port(host, "up")
     }
 
-    /// Lets nothing from one host get to another; the other way stays open.
+    /// Drops all packets from host `from` to host `to`. The opposite direction is unaffected.
     ///
     /// # Errors
     ///
@@ -115,7 +109,7 @@ impl VirtualNetwork {
         self.apply(to)
     }
 
-    /// Cuts two hosts off from each other; both hear all others.
+    /// Drops all packets between two hosts, in both directions.
     ///
     /// # Errors
     ///
@@ -125,7 +119,7 @@ impl VirtualNetwork {
         self.block(other, one)
     }
 
-    /// Cuts the first `count` hosts off from the rest.
+    /// Partitions the network into the first `count` hosts and the rest.
     ///
     /// # Errors
     ///
@@ -139,8 +133,7 @@ impl VirtualNetwork {
         all.into_iter().try_for_each(|host| self.apply(host))
     }
 
-    /// Lets all hosts hear each other again. Cables that are unplugged stay
-    /// so.
+    /// Removes all blocks and partitions. Unplugged hosts stay disconnected.
     ///
     /// # Errors
     ///
@@ -153,7 +146,7 @@ impl VirtualNetwork {
         Ok(())
     }
 
-    /// Lets every host lose this share of the packets that come to it.
+    /// Makes every host drop the fraction `share` of its incoming packets at random.
     ///
     /// # Errors
     ///
@@ -166,7 +159,6 @@ impl VirtualNetwork {
         Ok(())
     }
 
-    /// Adds a host.
     fn add_host(&mut self) -> anyhow::Result<()> {
         let number = self.hosts.len();
         let namespace = NetworkNamespace::new()?;
@@ -192,7 +184,7 @@ impl VirtualNetwork {
         Ok(())
     }
 
-    /// Sets the state of the port of a host at the switch.
+    /// Sets a host's switch port `up` or `down`.
     fn set_port(&self, host: usize, state: &str) -> anyhow::Result<()> {
         let port = format!("p{host}");
         self.switch
@@ -200,12 +192,11 @@ impl VirtualNetwork {
             .map(drop)
     }
 
-    /// A host.
     fn host_mut(&mut self, number: usize) -> anyhow::Result<&mut VirtualHost> {
         self.hosts.get_mut(number).context("no such host")
     }
 
-    /// Gives a host the filter that it shall have.
+    /// Installs a host's current filter rules.
     fn apply(&self, number: usize) -> anyhow::Result<()> {
         let host = self.hosts.get(number).context("no such host")?;
         let blocked_sources: Vec<Ipv4Addr> = host
@@ -218,12 +209,10 @@ impl VirtualNetwork {
     }
 }
 
-/// The address of a host.
 fn address(host: usize) -> Ipv4Addr {
     let last = u8::try_from(host + 1).unwrap_or(u8::MAX);
     Ipv4Addr::new(10, 99, 0, last)
 }
 
-/// Number that the switch would have if it were a host; more hosts there
-/// cannot be.
+/// The host number that determines the switch's address, which is also the maximum number of hosts.
 const GATEWAY: usize = 200;

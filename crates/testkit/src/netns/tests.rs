@@ -1,5 +1,5 @@
-//! Tests of networks, by datagrams between their hosts. Without the means to
-//! make networks they say so and do nothing.
+//! Tests of virtual networks, using datagrams between their hosts. They are skipped with a message
+//! if networks cannot be created.
 
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;
@@ -12,11 +12,10 @@ use super::NetworkNamespace;
 use super::VirtualNetwork;
 use super::check;
 
-/// Port that all sockets are bound to.
 const PORT: u16 = 4000;
 
-/// A network of `count` hosts, and a socket at each; nothing where that cannot
-/// be had.
+/// Creates a network of `count` hosts with a UDP socket on each. Returns `None` if the test must be
+/// skipped.
 fn network(count: usize) -> Option<(VirtualNetwork, Vec<UdpSocket>)> {
     if let Err(reason) = check() {
         assert!(
@@ -40,7 +39,7 @@ fn network(count: usize) -> Option<(VirtualNetwork, Vec<UdpSocket>)> {
     Some((network, sockets))
 }
 
-/// Whether a datagram gets from one host to another, of three tries.
+/// Returns whether one of three datagrams gets from one host to another.
 fn reaches(network: &VirtualNetwork, sockets: &[UdpSocket], from: usize, to: usize) -> bool {
     let target = SocketAddr::from((network.address(to), PORT));
     let mut try_once = |word: u8| {
@@ -154,7 +153,7 @@ fn packets_are_lost_at_about_the_configured_rate() {
             arrived += 1;
         }
     }
-    // Of 2,000, 1,600 with a standard deviation of 18.
+    // Of 2,000 packets, 1,600 are expected, with a standard deviation of 18.
     assert!((1_500..1_700).contains(&arrived), "{arrived}");
     network.lose(0.0).unwrap();
     assert!(reaches(&network, &sockets, 0, 1));

@@ -1,4 +1,4 @@
-//! Replies of the fake upstream.
+//! A builder for the replies of the fake upstream.
 
 use portolan_proto::Flags;
 use portolan_proto::Name;
@@ -8,29 +8,24 @@ use portolan_proto::Rtype;
 use super::ReceivedQuery;
 use super::UpstreamAction;
 
-/// A reply in the making.
+/// A builder for a DNS response from the fake upstream.
 #[derive(Clone, Debug)]
 pub struct ReplyBuilder {
-    /// Message id.
     id: u16,
-    /// Header flags, without the code.
+    /// The header flags, without the response code.
     flags: u16,
-    /// Response code.
     rcode: Rcode,
-    /// The question.
     question: Vec<u8>,
-    /// The records of each section.
+    /// The encoded records of the answer, authority and additional sections.
     sections: [Vec<Vec<u8>>; 3],
-    /// DO of the OPT, if there is one.
+    /// The DO bit of the OPT record, or `None` for a reply without EDNS.
     edns: Option<bool>,
-    /// The options of the OPT.
     options: Vec<u8>,
 }
 
-// === impl Reply ===
-
 impl ReplyBuilder {
-    /// NOERROR without records, with RA, and an OPT if the query has one.
+    /// Starts a NOERROR reply to `query` with RA set and no records. It has an OPT record if the
+    /// query does.
     pub fn to(query: &ReceivedQuery) -> Self {
         let echoed = query.flags.0 & (Flags::RECURSION_DESIRED | Flags::CHECKING_DISABLED);
         Self {
@@ -44,28 +39,28 @@ impl ReplyBuilder {
         }
     }
 
-    /// With another id.
+    /// Overrides the message ID.
     #[must_use]
     pub fn id(mut self, id: u16) -> Self {
         self.id = id;
         self
     }
 
-    /// With a response code, up to 15.
+    /// Sets the response code, which must be at most 15.
     #[must_use]
     pub fn rcode(mut self, rcode: Rcode) -> Self {
         self.rcode = rcode;
         self
     }
 
-    /// With more flags set.
+    /// Sets additional header flags.
     #[must_use]
     pub fn flags(mut self, flags: u16) -> Self {
         self.flags |= flags;
         self
     }
 
-    /// About another name.
+    /// Replaces the name in the question section.
     #[must_use]
     pub fn about(mut self, name: &Name) -> Self {
         let fixed = self.question.split_off(self.question.len() - 4);
@@ -73,21 +68,21 @@ impl ReplyBuilder {
         self
     }
 
-    /// Without a question.
+    /// Removes the question section.
     #[must_use]
     pub fn without_question(mut self) -> Self {
         self.question.clear();
         self
     }
 
-    /// Without an OPT.
+    /// Removes the OPT record.
     #[must_use]
     pub fn without_edns(mut self) -> Self {
         self.edns = None;
         self
     }
 
-    /// With an extended error (RFC 8914), shown if there is an OPT.
+    /// Adds an Extended DNS Error (RFC 8914), which is sent only if there is an OPT record.
     #[must_use]
     pub fn ede(mut self, code: u16) -> Self {
         self.options.extend_from_slice(&[0, 15, 0, 2]);
@@ -95,8 +90,8 @@ impl ReplyBuilder {
         self
     }
 
-    /// With the time that the connection may be idle, in units of 100 ms (RFC
-    /// 7828); shown if there is an OPT.
+    /// Adds a TCP keepalive option (RFC 7828) with an idle timeout in units of 100 ms. It is sent
+    /// only if there is an OPT record.
     #[must_use]
     pub fn keepalive(mut self, time: u16) -> Self {
         self.options.extend_from_slice(&[0, 11, 0, 2]);
@@ -104,30 +99,30 @@ impl ReplyBuilder {
         self
     }
 
-    /// With an address of the name asked for.
+    /// Adds an A record for the query name.
     #[must_use]
     pub fn a(self, address: [u8; 4], ttl: u32) -> Self {
         self.answer(Rtype::A, ttl, &address)
     }
 
-    /// With an answer about the name asked for.
+    /// Adds an answer record for the query name.
     #[must_use]
     pub fn answer(mut self, rtype: Rtype, ttl: u32, rdata: &[u8]) -> Self {
         self.sections[0].push(record(&[0xc0, 0x0c], rtype, ttl, rdata));
         self
     }
 
-    /// With an answer about another name.
+    /// Adds an answer record for another owner name.
     #[must_use]
     pub fn answer_of(mut self, owner: &Name, rtype: Rtype, ttl: u32, rdata: &[u8]) -> Self {
         self.sections[0].push(record(owner.as_wire(), rtype, ttl, rdata));
         self
     }
 
-    /// With a SOA of the name asked for, in the authority section.
+    /// Adds a SOA record for the query name to the authority section.
     #[must_use]
     pub fn soa(mut self, ttl: u32, minimum: u32) -> Self {
-        // MNAME and RNAME are the name asked for.
+        // MNAME and RNAME point to the query name.
         let mut rdata = vec![0xc0, 0x0c, 0xc0, 0x0c];
         for field in [1, 7200, 1800, 86400, minimum] {
             rdata.extend_from_slice(&u32::to_be_bytes(field));
@@ -136,20 +131,20 @@ impl ReplyBuilder {
         self
     }
 
-    /// With an additional record about another name.
+    /// Adds a record to the additional section.
     #[must_use]
     pub fn additional(mut self, owner: &Name, rtype: Rtype, ttl: u32, rdata: &[u8]) -> Self {
         self.sections[2].push(record(owner.as_wire(), rtype, ttl, rdata));
         self
     }
 
-    /// With TC.
+    /// Sets the TC flag.
     #[must_use]
     pub fn truncated(self) -> Self {
         self.flags(Flags::TRUNCATED)
     }
 
-    /// The message.
+    /// Encodes the reply in wire format.
     pub fn build(&self) -> Vec<u8> {
         let mut out = self.id.to_be_bytes().to_vec();
         out.extend_from_slice(&(self.flags | self.rcode.0 & 0x0f).to_be_bytes());
@@ -173,13 +168,13 @@ impl ReplyBuilder {
         out
     }
 
-    /// Sends the message.
+    /// Returns an action that sends this reply.
     pub fn send(&self) -> UpstreamAction {
         UpstreamAction::Send(self.build())
     }
 }
 
-/// A record in wire form.
+/// Encodes a record in wire format.
 fn record(owner: &[u8], rtype: Rtype, ttl: u32, rdata: &[u8]) -> Vec<u8> {
     let mut out = owner.to_vec();
     out.extend_from_slice(&rtype.0.to_be_bytes());
