@@ -18,6 +18,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
+use keys::Key;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
@@ -29,8 +30,6 @@ use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-
-use keys::Key;
 
 /// A server with the zone `example.org`, and with `example.net` names that are in no zone.
 struct MeasuredServer {

@@ -16,6 +16,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
+use peer::Kind;
+use peer::Peer;
+use peer::SECRET;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
@@ -24,10 +27,6 @@ use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-
-use peer::Kind;
-use peer::Peer;
-use peer::SECRET;
 
 /// The number of containers to start. Every tenth is also stopped.
 const STARTS: usize = 100;

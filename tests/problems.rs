@@ -16,8 +16,10 @@ mod zones;
 
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{clock, pause};
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
 use serde_json::Value;
 
 use crate::cli::fixture::ServerFixture;

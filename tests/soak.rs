@@ -18,15 +18,19 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::ensure;
+use clients::SoakClients;
+use events::EVENTS;
+use events::SoakEnvironment;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
+use usage::ResourceUsage;
 
 use crate::dns::dnssec::keys::run;
-use crate::publish::fixture::{eventually, soak_time};
-use crate::support::{needs, needs_root};
-use clients::SoakClients;
-use events::{EVENTS, SoakEnvironment};
-use usage::ResourceUsage;
+use crate::publish::fixture::eventually;
+use crate::publish::fixture::soak_time;
+use crate::support::needs;
+use crate::support::needs_root;
 
 /// The minimum duration of a round in a long run.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(15);

@@ -13,21 +13,6 @@ use std::time::Duration;
 use anyhow::Context as _;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::process;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-
-use crate::account;
-use crate::churn::ContainerChurn;
-use crate::encrypted;
-use crate::encrypted::EncryptedTransport;
-use crate::machine;
-use crate::machine::CpuAffinity;
-use crate::names::NameSet;
-use crate::names::ZONE;
-use crate::options::PortolanBuild;
-
 pub(crate) use peers::COREDNS;
 pub(crate) use peers::DNSDIST;
 pub(crate) use peers::DNSMASQ;
@@ -45,6 +30,20 @@ pub(crate) use peers::named;
 pub(crate) use peers::nsd;
 pub(crate) use peers::recursor;
 pub(crate) use peers::unbound;
+use portolan_testkit::client::DnsClient;
+use portolan_testkit::process;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
+
+use crate::account;
+use crate::churn::ContainerChurn;
+use crate::encrypted;
+use crate::encrypted::EncryptedTransport;
+use crate::machine;
+use crate::machine::CpuAffinity;
+use crate::names::NameSet;
+use crate::names::ZONE;
+use crate::options::PortolanBuild;
 
 /// A running DNS server that the query benchmark measures.
 pub(crate) struct BenchServer {

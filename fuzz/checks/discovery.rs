@@ -1,8 +1,11 @@
 //! Checks discovery packets: the sender has a printable name of bounded length, and encoding is
 //! lossless.
 
-use super::{MAX, Packet, Sender};
-use crate::member::{MAX_NAME, MemberId};
+use super::MAX;
+use super::Packet;
+use super::Sender;
+use crate::member::MAX_NAME;
+use crate::member::MemberId;
 
 /// Treats the input as a datagram, and as the name of a member that sends one. Returns
 /// whether the datagram has a sender.

@@ -11,7 +11,9 @@ mod member;
 mod packet;
 
 use libfuzzer_sys::fuzz_target;
-use packet::{MAX, Packet, Sender};
+use packet::MAX;
+use packet::Packet;
+use packet::Sender;
 
 fuzz_target!(|input: &[u8]| {
     discovery::check(input);

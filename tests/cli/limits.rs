@@ -9,7 +9,9 @@ mod server;
 use std::fs;
 use std::path::Path;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::Context as _;
+use anyhow::bail;
+use anyhow::ensure;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 

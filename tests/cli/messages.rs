@@ -3,7 +3,8 @@
 use anyhow::ensure;
 use serde_json::Value;
 
-use super::fixture::{ServerFixture, run};
+use super::fixture::ServerFixture;
+use super::fixture::run;
 use crate::observe::http;
 use crate::problems::await_raised;
 

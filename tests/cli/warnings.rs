@@ -6,7 +6,8 @@ use anyhow::ensure;
 use portolan_testkit::process::Signal;
 use serde_json::Value;
 
-use super::fixture::{BINARY, ServerFixture};
+use super::fixture::BINARY;
+use super::fixture::ServerFixture;
 
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1

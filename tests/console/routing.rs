@@ -8,7 +8,9 @@ mod generate;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::Context as _;
+use anyhow::bail;
+use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
@@ -16,10 +18,15 @@ use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
 use serde_json::Value;
 
-use self::generate::{MAX_FORWARDS, NAMES, RoutingCase, ZONES, generate};
+use self::generate::MAX_FORWARDS;
+use self::generate::NAMES;
+use self::generate::RoutingCase;
+use self::generate::ZONES;
+use self::generate::generate;
 use super::fixture::EngineFixture;
 use super::lists::api_get;
-use crate::cli::fixture::{ServerFixture, run};
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 
 const DEFAULT_CASES: u64 = 40;

@@ -1,6 +1,7 @@
 //! Tests that a server without names explains how to add some.
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use anyhow::ensure;
 use portolan_testkit::process::wait_for;
 use serde_json::Value;
 

@@ -23,6 +23,11 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use cases::QueryCase;
+use parsed::ParsedRecord;
+use parsed::ParsedResponse;
+use parsed::RecordContent;
+use parsed::TRUNCATED;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
 
@@ -31,11 +36,6 @@ use super::router::DnsmasqRouter;
 use super::server::DnsServer;
 use super::unbound::Unbound;
 use crate::support::needs;
-use cases::QueryCase;
-use parsed::ParsedRecord;
-use parsed::ParsedResponse;
-use parsed::RecordContent;
-use parsed::TRUNCATED;
 
 const DEFAULT_SEED: u64 = 20_260_101;
 

@@ -7,7 +7,9 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use anyhow::ensure;
-use hickory_proto::op::{Message, Query, ResponseCode};
+use hickory_proto::op::Message;
+use hickory_proto::op::Query;
+use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::ProcessBuilder;
@@ -16,7 +18,9 @@ use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
 
-use super::answer::{addresses, ips, rcode};
+use super::answer::addresses;
+use super::answer::ips;
+use super::answer::rcode;
 use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 

@@ -1,5 +1,9 @@
 //! Tests of the `hosts` directive, with names from files and inline entries.
 
+use std::fs::File;
+use std::io::Write as _;
+use std::time::Duration;
+
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
@@ -7,9 +11,6 @@ use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::process::wait_for;
-use std::fs::File;
-use std::io::Write as _;
-use std::time::Duration;
 
 use super::answer::addresses;
 use super::answer::ips;

@@ -17,6 +17,9 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use peer::PeerKind;
+use peer::SECRET;
+use peer::free_address;
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::Signal;
@@ -31,9 +34,6 @@ use crate::observe::http::get;
 use crate::support::dig;
 use crate::support::needs;
 use crate::support::portolan;
-use peer::PeerKind;
-use peer::SECRET;
-use peer::free_address;
 
 /// The SOA, NS and glue records that start each zone file.
 const ZONE_HEADER: &str =

@@ -3,15 +3,19 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::engine::DockerEngine;
-use super::server::{HOST_IP, ServerUnderTest, addresses};
+use super::server::HOST_IP;
+use super::server::ServerUnderTest;
+use super::server::addresses;
 use crate::dns::router::DnsmasqRouter;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::support::needs;

@@ -1,9 +1,10 @@
 //! Tests of `healthy_only` with containers that have a health check.
 
+use std::time::Duration;
+
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::process::wait_for;
-use std::time::Duration;
 
 use super::engine::DockerEngine;
 use super::engine::TestContainer;

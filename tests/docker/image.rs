@@ -21,12 +21,11 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 
+use self::build::BuiltImage;
+use self::project::ImageProject;
 use super::engine::DockerEngine;
 use super::machine::SimulatedLan;
 use super::server::HOST_IP;
-
-use self::build::BuiltImage;
-use self::project::ImageProject;
 
 /// A Compose file of a Joyride stack that relies on the image's defaults: it sets no `user`, health
 /// check or Corefile.

@@ -1,11 +1,11 @@
 //! Tests with a typical first Corefile for a single node.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::clock;
-use std::time::Duration;
 
 use super::engine::DockerEngine;
 use super::engine::TestContainer;

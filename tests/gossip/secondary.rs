@@ -5,12 +5,16 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{clock, pause};
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
 
-use super::fixture::{DETECTION_TIMEOUT, on_loopback};
+use super::fixture::DETECTION_TIMEOUT;
+use super::fixture::on_loopback;
 use crate::publish::fixture::soak_time;
-use crate::support::{dig, needs};
+use crate::support::dig;
+use crate::support::needs;
 
 /// A minimal secondary for `cluster.test` that is updated by IXFR (RFC 1995).
 #[derive(Debug, Default)]

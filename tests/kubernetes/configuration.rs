@@ -4,8 +4,11 @@ use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
 use portolan_testkit::kubernetes::objects::service;
 
-use super::fixture::{A1, api, directive};
-use crate::cli::fixture::{ServerPorts, run};
+use super::fixture::A1;
+use super::fixture::api;
+use super::fixture::directive;
+use crate::cli::fixture::ServerPorts;
+use crate::cli::fixture::run;
 use crate::support::portolan;
 
 /// A value for every property, separated by semicolons or newlines.

@@ -1,14 +1,16 @@
 //! A server that watches a fake API server, and helpers to check its answers.
 
 use anyhow::ensure;
-use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::op::Message;
+use hickory_proto::op::ResponseCode;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::ReplyBuilder;
 use serde_json::Value;
 
-use crate::cli::fixture::{ServerFixture, run};
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::publish::fixture::eventually;
 use crate::publish::mock::TOKEN;

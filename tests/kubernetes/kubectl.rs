@@ -1,10 +1,13 @@
 //! Tests that the real kubectl works against the fake API server.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::{ingress, route, service};
+use portolan_testkit::kubernetes::objects::ingress;
+use portolan_testkit::kubernetes::objects::route;
+use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::ProcessBuilder;
 
-use super::fixture::{A1, api};
+use super::fixture::A1;
+use super::fixture::api;
 use crate::support::needs;
 
 #[test]

@@ -1,14 +1,18 @@
 //! Tests that the startup log shows where DNS and the console are listening, and that
 //! `scripts/serve` writes it as text.
 
-use std::fs::{self, Permissions};
+use std::fs::Permissions;
+use std::fs::{self};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::ensure;
-use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::Signal;
 
-use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::ServerPorts;
 use crate::support::needs;
 
 #[test]

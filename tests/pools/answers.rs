@@ -6,11 +6,19 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::{Signal, free_port, pause};
+use portolan_testkit::process::Signal;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::pause;
 
-use super::fixture::{QUICK, addresses, await_addresses, await_output, corefile, ensure_described};
+use super::fixture::QUICK;
+use super::fixture::addresses;
+use super::fixture::await_addresses;
+use super::fixture::await_output;
+use super::fixture::corefile;
+use super::fixture::ensure_described;
 use super::service::FakeHttpService;
-use crate::cli::fixture::{ServerFixture, ensure_rcode};
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::ensure_rcode;
 
 /// A zone that contains a pool's name and an alias of it.
 const ZONE: &str = "@ 300 SOA ns admin 1 60 60 600 300\n@ NS ns\nns A 192.0.2.53\nwww A 192.0.2.99\nwww TXT kept\nalias CNAME www\n";

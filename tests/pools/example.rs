@@ -7,7 +7,9 @@ use portolan_testkit::process::free_port;
 
 use super::fixture::await_addresses;
 use crate::cli::fixture::ServerFixture;
-use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
+use crate::docker::engine::DockerEngine;
+use crate::docker::engine::IMAGE;
+use crate::docker::engine::SOCKET;
 use crate::support::needs;
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/pools");

@@ -5,7 +5,8 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use serde_json::Value;
 
-use crate::cli::fixture::{ServerFixture, run};
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run;
 use crate::console::schema::OpenApiDocument;
 use crate::observe::http::get;
 use crate::publish::fixture::eventually;

@@ -5,15 +5,23 @@ use std::os::unix::fs::FileExt as _;
 
 use anyhow::ensure;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{ProcessBuilder, Signal};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::Signal;
 use serde_json::json;
 
-use super::fixture::{
-    QUICK, addresses, await_addresses, await_output, corefile, ensure_described, json,
-};
+use super::fixture::QUICK;
+use super::fixture::addresses;
+use super::fixture::await_addresses;
+use super::fixture::await_output;
+use super::fixture::corefile;
+use super::fixture::ensure_described;
+use super::fixture::json;
 use super::service::FakeHttpService;
-use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
-use crate::support::{needs, needs_root};
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::ServerPorts;
+use crate::support::needs;
+use crate::support::needs_root;
 
 #[test]
 fn a_pool_follows_and_checks_the_addresses_of_a_host_name() -> anyhow::Result<()> {

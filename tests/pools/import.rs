@@ -4,10 +4,13 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::free_port;
 
-use super::fixture::{addresses, await_addresses};
+use super::fixture::addresses;
+use super::fixture::await_addresses;
 use super::host_names::with_hosts;
 use super::service::FakeHttpService;
-use crate::cli::fixture::{CommandOutput, ServerFixture, run};
+use crate::cli::fixture::CommandOutput;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run;
 
 #[test]
 fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<()> {

@@ -4,13 +4,18 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::netns::VirtualNetwork;
-use portolan_testkit::process::{clock, pause};
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
 
-use super::fixture::{addresses, await_addresses, corefile};
+use super::fixture::addresses;
+use super::fixture::await_addresses;
+use super::fixture::corefile;
 use super::service::FakeHttpService;
 use crate::cli::fixture::ServerFixture;
-use crate::publish::fixture::{eventually, soak_time};
-use crate::support::{needs, needs_root};
+use crate::publish::fixture::eventually;
+use crate::publish::fixture::soak_time;
+use crate::support::needs;
+use crate::support::needs_root;
 
 #[test]
 fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() -> anyhow::Result<()>

@@ -1,14 +1,20 @@
 //! Tests of publishing the public address to DNS providers.
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use anyhow::ensure;
 use portolan_testkit::process::Signal;
 
-use super::fixture::{await_output, corefile, json};
-use super::wan::{await_metric, servers};
-use crate::cli::fixture::{ServerFixture, run};
+use super::fixture::await_output;
+use super::fixture::corefile;
+use super::fixture::json;
+use super::wan::await_metric;
+use super::wan::servers;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run;
 use crate::observe::http::get;
 use crate::publish::fixture::eventually;
-use crate::publish::mock::{MockProviders, TOKEN};
+use crate::publish::mock::MockProviders;
+use crate::publish::mock::TOKEN;
 
 #[test]
 fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Result<()> {

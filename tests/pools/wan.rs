@@ -3,18 +3,27 @@
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::{ProcessBuilder, clock, free_port};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
 use serde_json::json;
 
-use super::fixture::{
-    QUICK, addresses, await_addresses, await_output, corefile, ensure_described, json,
-};
+use super::fixture::QUICK;
+use super::fixture::addresses;
+use super::fixture::await_addresses;
+use super::fixture::await_output;
+use super::fixture::corefile;
+use super::fixture::ensure_described;
+use super::fixture::json;
 use super::service::FakeHttpService;
-use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::ServerPorts;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
 use crate::publish::fixture::eventually;
-use crate::support::{needs, needs_root};
+use crate::support::needs;
+use crate::support::needs_root;
 
 /// A pool that targets the public addresses. It has no check, so nothing is sent to them.
 const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";

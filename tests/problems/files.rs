@@ -1,19 +1,29 @@
 //! Tests of the problems reported for hosts files, Traefik files and weights files.
 
-use std::fs::{self, File, Permissions};
+use std::fs::File;
+use std::fs::Permissions;
+use std::fs::{self};
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
+use std::process::Stdio;
 
-use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{ProcessBuilder, Signal, wait_for};
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::Signal;
+use portolan_testkit::process::wait_for;
 use tempfile::TempDir;
 
-use super::{await_cleared, await_raised};
-use crate::cli::fixture::{BINARY, ServerFixture, ServerPorts};
+use super::await_cleared;
+use super::await_raised;
+use crate::cli::fixture::BINARY;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::ServerPorts;
 use crate::console::lists::api_get;
-use crate::support::{needs, needs_root};
+use crate::support::needs;
+use crate::support::needs_root;
 
 const HOST: &str = "192.0.2.1 nas.example.org\n";
 

@@ -1,11 +1,17 @@
 //! Tests of label names that are rejected or reported as sensitive.
 
 use anyhow::ensure;
-use portolan_testkit::docker::{FakeContainer, FakeService};
+use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::docker::FakeService;
 use portolan_testkit::process::Signal;
 
-use super::docker::{APP, LABEL, add_uplink, corefile, isolated_host};
-use super::{await_cleared, await_raised};
+use super::await_cleared;
+use super::await_raised;
+use super::docker::APP;
+use super::docker::LABEL;
+use super::docker::add_uplink;
+use super::docker::corefile;
+use super::docker::isolated_host;
 use crate::cli::fixture::ServerFixture;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;

@@ -1,10 +1,14 @@
 //! Tests of the problems reported for directives, server blocks and names that no query reaches.
 
-use anyhow::{Context as _, ensure};
-use portolan_testkit::process::{Signal, wait_for};
+use anyhow::Context as _;
+use anyhow::ensure;
+use portolan_testkit::process::Signal;
+use portolan_testkit::process::wait_for;
 
-use super::docker::{add_uplink, isolated_host};
-use super::{await_cleared, await_raised};
+use super::await_cleared;
+use super::await_raised;
+use super::docker::add_uplink;
+use super::docker::isolated_host;
 use crate::cli::fixture::ServerFixture;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;

@@ -2,7 +2,10 @@
 
 use anyhow::ensure;
 
-use super::fixture::{PublisherFixture, app, block, container};
+use super::fixture::PublisherFixture;
+use super::fixture::app;
+use super::fixture::block;
+use super::fixture::container;
 use super::mock::MockProviders;
 use super::once::publish;
 use crate::docker::fake::FakeEngine;

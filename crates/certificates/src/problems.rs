@@ -2,9 +2,12 @@
 
 use std::io::ErrorKind;
 
-use portolan_problems::{Problem, ProblemKind};
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
 
-use crate::{CertificateLoadError, CertificateSource, CertificateWarning};
+use crate::CertificateLoadError;
+use crate::CertificateSource;
+use crate::CertificateWarning;
 
 pub(crate) const NO_CERTIFICATE: ProblemKind = ProblemKind::warning("no_certificate");
 pub(crate) const BAD_CERTIFICATE_FILE: ProblemKind = ProblemKind::warning("bad_certificate_file");

@@ -1,9 +1,13 @@
 //! The shared handle to a recurring health check of one address.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
 
-use portolan_target::{CheckTiming, HealthCheck};
+use portolan_target::CheckTiming;
+use portolan_target::HealthCheck;
 
 use crate::health::ProbeHealth;
 

@@ -4,13 +4,15 @@
 //! priority and never get the last quarter of the sockets, so that they do not delay the other
 //! probes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::probe::{HealthProbe, ProbeKey};
+use crate::probe::HealthProbe;
+use crate::probe::ProbeKey;
 
 /// All active probes, queued by due time.
 #[derive(Debug, Default)]
@@ -103,7 +105,8 @@ impl ProbeSchedule {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use portolan_target::{CheckTiming, HealthCheck};
+    use portolan_target::CheckTiming;
+    use portolan_target::HealthCheck;
 
     use super::*;
 

@@ -12,7 +12,8 @@ use std::net::SocketAddr;
 use std::net::UdpSocket;
 use std::path::Path;
 
-use portolan_proto::{is_documentation, is_private};
+use portolan_proto::is_documentation;
+use portolan_proto::is_private;
 
 use crate::config::ClusterConfig;
 use crate::interfaces::LocalInterface;

@@ -16,7 +16,9 @@ use std::net::SocketAddr;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
+use packet::DiscoveryPacket;
 use portolan_problems::ProblemReporter;
+use seen_peers::SeenPeers;
 use socket2::Domain;
 use socket2::Protocol;
 use socket2::Socket;
@@ -33,9 +35,6 @@ use crate::interfaces::LocalInterface;
 use crate::interfaces::interfaces;
 use crate::member::MemberId;
 use crate::problems;
-
-use packet::DiscoveryPacket;
-use seen_peers::SeenPeers;
 
 mod packet;
 mod seen_peers;

@@ -20,21 +20,20 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use delegate::GossipDelegate;
+use gate::AdmissionGate;
 use ipnet::IpNet;
 use memberlist::Memberlist;
 use memberlist_proto::MaybeResolvedAddress;
 use memberlist_proto::SecretKey;
+use queue::BroadcastQueue;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
+use transport::GossipTransport;
 
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-
-use delegate::GossipDelegate;
-use gate::AdmissionGate;
-use queue::BroadcastQueue;
-use transport::GossipTransport;
 
 mod delegate;
 mod gate;

@@ -9,6 +9,14 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use desired::LocalDesired;
+use health::ClusterHealth;
+use joining::DiscoveryControl;
+use joining::JoinResult;
+use joining::next_discovered;
+use outgoing::AnnouncedLayer;
+use start::QUIET_PERIOD;
+use start::StartupProgress;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
@@ -42,15 +50,6 @@ use crate::secret;
 use crate::seeds::SeedResolver;
 use crate::shared::ClusterShared;
 use crate::start_error::ClusterStartError;
-
-use desired::LocalDesired;
-use health::ClusterHealth;
-use joining::DiscoveryControl;
-use joining::JoinResult;
-use joining::next_discovered;
-use outgoing::AnnouncedLayer;
-use start::QUIET_PERIOD;
-use start::StartupProgress;
 
 mod address_change;
 mod desired;

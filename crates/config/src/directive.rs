@@ -66,15 +66,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_proto::Name;
-use portolan_target::PoolDefinition;
-
-use crate::form::DirectiveForm;
-use crate::key::ServerBlockKey;
-use crate::position::Located;
-use crate::position::SourcePosition;
-use crate::scope::BlockSetup;
-
 use acl::Acl;
 use auto::ZoneDirectory;
 use bind::Bind;
@@ -98,6 +89,8 @@ use loadbalance::LoadBalance;
 use local::LocalhostSettings;
 use log::LogRule;
 use multisocket::Multisocket;
+use portolan_proto::Name;
+use portolan_target::PoolDefinition;
 use prometheus::Prometheus;
 use proxyproto::ProxyProto;
 use publish::Publish;
@@ -116,6 +109,12 @@ use tsig::Tsig;
 use view::View;
 use wan_address::WanAddress;
 use zone::SynthesizedZone;
+
+use crate::form::DirectiveForm;
+use crate::key::ServerBlockKey;
+use crate::position::Located;
+use crate::position::SourcePosition;
+use crate::scope::BlockSetup;
 
 /// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

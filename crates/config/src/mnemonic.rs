@@ -1,8 +1,8 @@
 //! The names of types, classes and response codes that CoreDNS accepts.
 
-use portolan_proto::{Class, Rcode};
-
 pub(crate) use portolan_expression::record_type;
+use portolan_proto::Class;
+use portolan_proto::Rcode;
 
 pub(crate) fn class(text: &str) -> Option<Class> {
     // RFC 1035 §3.2.4: CSNET.

@@ -2,7 +2,9 @@
 //! parser and `convert` expect.
 
 use crate::diagnostic::Diagnostics;
-use crate::token::{RawDirective, RawProperty, Token};
+use crate::token::RawDirective;
+use crate::token::RawProperty;
+use crate::token::Token;
 
 /// Normalizes the properties of a directive.
 pub(crate) fn properties(directive: &mut RawDirective, sink: &mut Diagnostics) {

@@ -18,11 +18,12 @@ use std::slice;
 use portolan_proto::Name;
 
 use self::reach::ReachabilityModel;
-use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
+pub(crate) use self::shadow::find_shadowed;
+use crate::directive::DirectiveOccurrence;
+use crate::directive::DirectiveRole;
+use crate::directive::ServerBlock;
 use crate::position::SourcePosition;
 use crate::zone::list;
-
-pub(crate) use self::shadow::find_shadowed;
 
 /// A description of one stage of a server block, including whether queries can reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]

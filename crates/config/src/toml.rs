@@ -14,6 +14,7 @@ use std::sync::Arc;
 use ::toml::de::DeTable;
 use ::toml::de::DeValue;
 use ::toml::de::Error;
+pub(crate) use directive::property_keys;
 use toml_parser::lexer::TokenKind;
 
 use crate::diagnostic::Diagnostics;
@@ -23,8 +24,6 @@ use crate::environment::Env;
 use crate::form::TomlShape;
 use crate::token::RawBlock;
 use crate::toml::source::TomlSource;
-
-pub(crate) use directive::property_keys;
 
 /// Parses the server blocks of a TOML file, expanding environment variable references.
 pub(crate) fn parse(

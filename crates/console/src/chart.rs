@@ -2,9 +2,11 @@
 //!
 //! Positions are percentages, so that the plot stretches to any width while its text keeps its size.
 
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
+use std::fmt::{self};
 
-use askama::filters::{Html, escape};
+use askama::filters::Html;
+use askama::filters::escape;
 
 /// The query rate and the share of each outcome in one sampling interval of the chart.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

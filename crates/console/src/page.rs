@@ -5,6 +5,14 @@ mod view;
 use std::net::IpAddr;
 
 use askama::Template;
+pub use view::ChangeLine;
+use view::Headline;
+use view::LegendEntry;
+use view::PageLayout;
+use view::RecordLine;
+use view::StepLine;
+pub use view::UpstreamLine;
+use view::link;
 
 use crate::ChartMarker;
 use crate::ChartSample;
@@ -17,16 +25,6 @@ use crate::ServerStatus;
 use crate::chart::chart;
 use crate::phrase::count;
 use crate::status::NO_NAMES;
-
-use view::Headline;
-use view::LegendEntry;
-use view::PageLayout;
-use view::RecordLine;
-use view::StepLine;
-use view::link;
-
-pub use view::ChangeLine;
-pub use view::UpstreamLine;
 
 /// The style sheet of the console.
 pub const STYLE: &str = include_str!("../assets/style.css");

@@ -1,6 +1,7 @@
 //! The API types for pools, and their descriptions.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde::Serialize;
 
 use crate::columns::table;
 use crate::phrase::join_abridged;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use portolan_problems::Severity;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde::Serialize;
 
 /// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;

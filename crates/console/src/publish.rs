@@ -1,7 +1,8 @@
 //! Describes whether a name is published to external DNS servers, and if not, why.
 
 use crate::PublicationItem;
-use crate::phrase::{capitalize, count};
+use crate::phrase::capitalize;
+use crate::phrase::count;
 
 /// The state of one name at one publisher.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,8 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use crate::ProblemItem;
-use crate::phrase::{count, join_list};
+use crate::phrase::count;
+use crate::phrase::join_list;
 
 /// The health and key statistics of the server. The structure is flat and its texts are short, to
 /// suit dashboard widgets.

@@ -13,7 +13,8 @@ mod cli;
 #[path = "../src/completions.rs"]
 mod completions;
 
-use cli::{Cli, Shell};
+use cli::Cli;
+use cli::Shell;
 
 fn main() -> anyhow::Result<()> {
     let directory = std::env::args_os().nth(1);

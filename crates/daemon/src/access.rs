@@ -4,13 +4,20 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_config::{self as config, AllowFrom, ValidatedConfig};
-use portolan_forward::{AllowedClients, NeighborNetworks};
+use portolan_config::AllowFrom;
+use portolan_config::ValidatedConfig;
+use portolan_config::{self as config};
+use portolan_forward::AllowedClients;
+use portolan_forward::NeighborNetworks;
 use portolan_proto::Name;
-use portolan_server::{AclRule, Server, restricts};
+use portolan_server::AclRule;
+use portolan_server::Server;
+use portolan_server::restricts;
 use portolan_telemetry::admin::AccessPolicy;
 
-use crate::{addresses, pipeline, translate};
+use crate::addresses;
+use crate::pipeline;
+use crate::translate;
 
 /// The console's access rules from the active configuration. Clones share their state.
 #[derive(Clone, Debug, Default)]

@@ -5,22 +5,34 @@ mod rewrites;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
+use std::time::SystemTime;
 
-use arc_swap::{ArcSwap, Guard};
-use portolan_config::{Located, ServerBlock, SourcePosition, TsigRequirement};
+use arc_swap::ArcSwap;
+use arc_swap::Guard;
+use portolan_config::Located;
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
+use portolan_config::TsigRequirement;
 use portolan_forward::Resolver;
-use portolan_problems::{Problem, ProblemReporter};
-use portolan_proto::{Name, Opcode, Rtype};
-use portolan_server::{LocalLayer, RuntimeBlock};
+use portolan_problems::Problem;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use portolan_proto::Opcode;
+use portolan_proto::Rtype;
+use portolan_server::LocalLayer;
+use portolan_server::RuntimeBlock;
 use portolan_table::LayerId;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use self::rewrites::NameRewrites;
-use crate::active_zones::{ActiveZone, ActiveZones};
+use crate::active_zones::ActiveZone;
+use crate::active_zones::ActiveZones;
 use crate::change_log::now;
-use crate::source::{EngineHandle, SourceInfo, SourceInspector};
+use crate::source::EngineHandle;
+use crate::source::SourceInfo;
+use crate::source::SourceInspector;
 use crate::translate;
 
 /// A shared handle to the active configuration, which each reload replaces.

@@ -4,13 +4,18 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use anyhow::Context as _;
-use nix::ifaddrs::{InterfaceAddress, getifaddrs};
+use nix::ifaddrs::InterfaceAddress;
+use nix::ifaddrs::getifaddrs;
 use nix::net::if_::if_nametoindex;
 use nix::sys::socket::SockaddrStorage;
-use portolan_config::{Bind, BindTarget, Located, Scheme};
+use portolan_config::Bind;
+use portolan_config::BindTarget;
+use portolan_config::Located;
+use portolan_config::Scheme;
 use portolan_forward::HostInterfaceAddress;
 use portolan_proto::Name;
-use portolan_server::{self as server, ListenAddr};
+use portolan_server::ListenAddr;
+use portolan_server::{self as server};
 
 use crate::location::ConfigLocation;
 

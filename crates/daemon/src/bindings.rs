@@ -7,15 +7,21 @@ mod problems;
 
 use std::fs;
 use std::io::ErrorKind;
-use std::net::{IpAddr, UdpSocket};
+use std::net::IpAddr;
+use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_config::{Bind, BindTarget, Located, ValidatedConfig};
+use portolan_config::Bind;
+use portolan_config::BindTarget;
+use portolan_config::Located;
+use portolan_config::ValidatedConfig;
 use portolan_forward::HostInterfaceAddress;
-use portolan_problems::{Problem, ProblemReporter};
+use portolan_problems::Problem;
+use portolan_problems::ProblemReporter;
 use portolan_server::Server;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
+use tokio::time::sleep_until;
 
 use crate::addresses;
 

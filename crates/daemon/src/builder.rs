@@ -6,12 +6,21 @@ use std::time::Duration;
 
 use portolan_feed::SourceFeed;
 use portolan_proto::Name;
-use portolan_table::{
-    ChangeBatch, LayerId, LayerOptions, NameCounts, RowExplanation, RowListing, TableBuilder,
-    TableStats,
-};
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
-use tokio::sync::{mpsc, oneshot};
+use portolan_table::ChangeBatch;
+use portolan_table::LayerId;
+use portolan_table::LayerOptions;
+use portolan_table::NameCounts;
+use portolan_table::RowExplanation;
+use portolan_table::RowListing;
+use portolan_table::TableBuilder;
+use portolan_table::TableStats;
+use prometheus::Histogram;
+use prometheus::HistogramOpts;
+use prometheus::IntCounter;
+use prometheus::IntGauge;
+use prometheus::Registry;
+use tokio::sync::mpsc;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -351,9 +360,13 @@ impl BuilderMetrics {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::Ordering;
 
-    use portolan_table::{RecordRow, RecordSource, RecordTable, SourceChange};
+    use portolan_table::RecordRow;
+    use portolan_table::RecordSource;
+    use portolan_table::RecordTable;
+    use portolan_table::SourceChange;
 
     use super::*;
 

@@ -1,11 +1,15 @@
 //! A bounded log of the names that were recently added to or removed from the table.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
 use std::time::SystemTime;
 
 use portolan_proto::Name;
-use portolan_table::{MAX_NAME_CHANGES, NameChange};
+use portolan_table::MAX_NAME_CHANGES;
+use portolan_table::NameChange;
 use tokio::sync::watch;
 
 /// A bounded, timestamped log of name additions and removals. Clones share their state.
@@ -116,7 +120,8 @@ pub(crate) fn now() -> SystemTime {
 
 #[cfg(test)]
 mod tests {
-    use portolan_table::{LayerId, RecordSource};
+    use portolan_table::LayerId;
+    use portolan_table::RecordSource;
 
     use super::*;
 

@@ -12,19 +12,31 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use portolan_config::{
-    Bind, ConfigWarning, ForwardStanza, LoadedConfig, Located, Scheme, SourcePosition, Upstream,
-    ValidatedConfig,
-};
+use portolan_config::Bind;
+use portolan_config::ConfigWarning;
+use portolan_config::ForwardStanza;
+use portolan_config::LoadedConfig;
+use portolan_config::Located;
+use portolan_config::Scheme;
+use portolan_config::SourcePosition;
+use portolan_config::Upstream;
+use portolan_config::ValidatedConfig;
 use prometheus::Registry;
 
+use crate::addresses;
+use crate::bindings;
 use crate::check::finding::CheckFinding;
 use crate::cli::ServerOptions;
-use crate::load::{ConfigOrigin, LoadError, redact};
+use crate::dnssec;
+use crate::dnstap;
+use crate::load::ConfigOrigin;
+use crate::load::LoadError;
+use crate::load::redact;
 use crate::pipeline::check_zones;
 use crate::source::SourceDirectives;
-use crate::terminal::{print, print_error};
-use crate::{addresses, bindings, dnssec, dnstap, translate};
+use crate::terminal::print;
+use crate::terminal::print_error;
+use crate::translate;
 
 /// The message for a configuration that is invalid only in this environment.
 const WOULD_NOT_START: &str = "the server would not start here";

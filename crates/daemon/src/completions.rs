@@ -3,7 +3,8 @@
 use clap::CommandFactory as _;
 use clap_complete::generate;
 
-use crate::cli::{Cli, Shell};
+use crate::cli::Cli;
+use crate::cli::Shell;
 
 /// Returns the completion script for `shell`.
 pub(crate) fn script(shell: Shell) -> String {

@@ -36,7 +36,8 @@ mod zone_records;
 mod zones;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
+use std::time::SystemTime;
 
 use portolan_pool::PoolRegistry;
 use portolan_proto::Name;
@@ -48,6 +49,8 @@ use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub(crate) use self::top_names::TopName;
+use self::traffic::TrafficHistory;
 use crate::active_config::ActiveConfig;
 use crate::builder::BuilderHandle;
 use crate::change_log::now;
@@ -55,9 +58,6 @@ use crate::clusters;
 use crate::flush::ActiveCaches;
 use crate::publish::Publishers;
 use crate::services::SharedServices;
-
-pub(crate) use self::top_names::TopName;
-use self::traffic::TrafficHistory;
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

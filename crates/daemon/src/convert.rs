@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use crate::cli::ServerOptions;
 use crate::load::ConfigOrigin;
-use crate::terminal::{print_error, print_verbatim};
+use crate::terminal::print_error;
+use crate::terminal::print_verbatim;
 
 /// Prints the given configuration file, or the default one, in the other format.
 pub(crate) fn convert(options: &ServerOptions, file: Option<&str>) -> ExitCode {

@@ -5,12 +5,23 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::Context as _;
-use portolan_config::{Dnstap, DnstapEndpoint, ListenAddress, Located};
-use portolan_dnstap::{
-    ClientExchange, DnstapDestination, DnstapEncoder, DnstapOutput, DnstapOutputs, SocketProtocol,
-};
-use portolan_server::{QueryEvent, QueryLog, Transport};
-use portolan_transport::{HostPort, ServerEndpoint, client_config, system_authorities};
+use portolan_config::Dnstap;
+use portolan_config::DnstapEndpoint;
+use portolan_config::ListenAddress;
+use portolan_config::Located;
+use portolan_dnstap::ClientExchange;
+use portolan_dnstap::DnstapDestination;
+use portolan_dnstap::DnstapEncoder;
+use portolan_dnstap::DnstapOutput;
+use portolan_dnstap::DnstapOutputs;
+use portolan_dnstap::SocketProtocol;
+use portolan_server::QueryEvent;
+use portolan_server::QueryLog;
+use portolan_server::Transport;
+use portolan_transport::HostPort;
+use portolan_transport::ServerEndpoint;
+use portolan_transport::client_config;
+use portolan_transport::system_authorities;
 
 use crate::location::ConfigLocation;
 use crate::translate;

@@ -18,12 +18,14 @@ use portolan_telemetry::errors::ErrorReporter;
 use tokio_util::sync::CancellationToken;
 
 use self::build::GenerationBuilder;
-use self::next::{PendingGeneration, RetainedState};
+pub(crate) use self::next::ListenPlan;
+use self::next::PendingGeneration;
+use self::next::RetainedState;
+use crate::clusters;
+use crate::pools;
 use crate::services::SharedServices;
 use crate::source::RunningSource;
-use crate::{clusters, pools, wan};
-
-pub(crate) use self::next::ListenPlan;
+use crate::wan;
 
 /// The running state of one configuration.
 pub(crate) struct Generation {

@@ -2,10 +2,15 @@
 
 use std::net::IpAddr;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
-use portolan_config::{DnssecKey, ValidatedConfig};
+use anyhow::Context as _;
+use anyhow::anyhow;
+use anyhow::bail;
+use anyhow::ensure;
+use portolan_config::DnssecKey;
+use portolan_config::ValidatedConfig;
 use portolan_proto::Name;
-use portolan_target::{AddressSource, AddressTarget};
+use portolan_target::AddressSource;
+use portolan_target::AddressTarget;
 use serde_json::Value;
 
 use crate::cli::AHealthyDnsArgs;

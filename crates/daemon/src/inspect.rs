@@ -4,19 +4,32 @@
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use std::time::Instant;
 
 use anyhow::Context as _;
-use portolan_console::{
-    Explanation, ListPage, RecordItem, ServerStatus, UpstreamItem, show_explanation, show_records,
-    show_status, table,
-};
+use portolan_console::Explanation;
+use portolan_console::ListPage;
+use portolan_console::RecordItem;
+use portolan_console::ServerStatus;
+use portolan_console::UpstreamItem;
+use portolan_console::show_explanation;
+use portolan_console::show_records;
+use portolan_console::show_status;
+use portolan_console::table;
 use portolan_telemetry::log;
 use serde::de::DeserializeOwned;
 
-use crate::admin_client::{AdminTarget, UnreachableError};
-use crate::cli::{ExplainArgs, RecordsArgs, ServerArgs, ServerOptions, StatusArgs};
-use crate::terminal::{is_plain, print, print_error};
+use crate::admin_client::AdminTarget;
+use crate::admin_client::UnreachableError;
+use crate::cli::ExplainArgs;
+use crate::cli::RecordsArgs;
+use crate::cli::ServerArgs;
+use crate::cli::ServerOptions;
+use crate::cli::StatusArgs;
+use crate::terminal::is_plain;
+use crate::terminal::print;
+use crate::terminal::print_error;
 use crate::url::escaped;
 
 /// The polling interval of `status --wait`.

@@ -60,9 +60,14 @@ use std::process::ExitCode;
 
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::admin_client::{send_request, send_request_with_fallback};
-use crate::cli::{Cli, Command, DnssecAction, ImportCommand};
-use crate::terminal::{print, print_error};
+use crate::admin_client::send_request;
+use crate::admin_client::send_request_with_fallback;
+use crate::cli::Cli;
+use crate::cli::Command;
+use crate::cli::DnssecAction;
+use crate::cli::ImportCommand;
+use crate::terminal::print;
+use crate::terminal::print_error;
 
 /// Runs the program with the process's arguments. When running as a server, calls `on_started` once
 /// after startup has finished.

@@ -2,15 +2,17 @@
 
 mod secrets;
 
+use std::fmt;
+use std::fs;
 use std::path::Path;
-use std::{fmt, fs};
 
 use portolan_config as config;
-use portolan_config::{ConvertedConfig, Environment, LoadedConfig};
-
-use crate::cli::ServerOptions;
+use portolan_config::ConvertedConfig;
+use portolan_config::Environment;
+use portolan_config::LoadedConfig;
 
 pub(crate) use self::secrets::redact;
+use crate::cli::ServerOptions;
 
 /// The source of the configuration text.
 #[derive(Clone, Debug, PartialEq, Eq)]

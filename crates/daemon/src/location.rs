@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 
-use portolan_config::{Located, SourcePosition};
+use portolan_config::Located;
+use portolan_config::SourcePosition;
 use portolan_server::ListenAddr;
 use portolan_telemetry::admin;
 

@@ -5,9 +5,12 @@ use std::future::ready;
 use anyhow::Context as _;
 use portolan_cluster::MemberStatus;
 use portolan_console::table;
-use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
-};
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
 
 use crate::clusters::ActiveClusters;
 

@@ -11,12 +11,15 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use portolan_config::{BindTarget, ValidatedConfig};
+use portolan_config::BindTarget;
+use portolan_config::ValidatedConfig;
 use portolan_docker::HostIps;
-use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
+use portolan_forward::HostInterfaceAddress;
+use portolan_forward::NeighborNetworks;
 use portolan_server::HostNetworks;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
+use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

@@ -27,19 +27,24 @@ use std::time::Duration;
 
 use portolan_config::ServerBlock;
 use portolan_pool::SharedPool;
-use portolan_server::{
-    Families, NotifyHandler, QueryFilter, ResponseFilter, Stage, TransferHandler, TsigPolicy,
-    ViewConditions,
-};
+use portolan_server::Families;
+use portolan_server::NotifyHandler;
+use portolan_server::QueryFilter;
+use portolan_server::ResponseFilter;
+use portolan_server::Stage;
+use portolan_server::TransferHandler;
+use portolan_server::TsigPolicy;
+use portolan_server::ViewConditions;
 use portolan_tsig::TsigKeyring;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::active_zones::ActiveZones;
-
 pub(crate) use self::transfer::TransferServices;
 pub(crate) use self::tsig::keys;
-pub(crate) use self::zones::{LocalNames, ZoneServices, check as check_zones};
+pub(crate) use self::zones::LocalNames;
+pub(crate) use self::zones::ZoneServices;
+pub(crate) use self::zones::check as check_zones;
+use crate::active_zones::ActiveZones;
 
 /// The query filters, stages and response filters of a server block, each in execution order.
 pub(crate) struct BlockPipeline {

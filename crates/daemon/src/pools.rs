@@ -3,15 +3,23 @@
 
 use std::process::ExitCode;
 
-use portolan_console::{ListPage, PoolItem, show_pools};
-use portolan_target::{HealthBallot, PeerVotes};
+use portolan_console::ListPage;
+use portolan_console::PoolItem;
+use portolan_console::show_pools;
+use portolan_target::HealthBallot;
+use portolan_target::PeerVotes;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin_client::AdminTarget;
-use crate::cli::{ServerArgs, ServerOptions};
+use crate::cli::ServerArgs;
+use crate::cli::ServerOptions;
 use crate::clusters::RunningMember;
-use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
-use crate::source::{RunningSource, SourceServices};
+use crate::inspect::EXIT_DEGRADED;
+use crate::inspect::finish;
+use crate::inspect::parse_response;
+use crate::inspect::show;
+use crate::source::RunningSource;
+use crate::source::SourceServices;
 use crate::url::escaped;
 
 /// Serves the pools among `sources`. They exchange health votes in the first of `clusters` until

@@ -2,17 +2,22 @@
 
 use std::backtrace::Backtrace;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 
-use portolan_config::{LoadedConfig, ReportLevel, ValidatedConfig};
+use portolan_config::LoadedConfig;
+use portolan_config::ReportLevel;
+use portolan_config::ValidatedConfig;
 use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
-use portolan_telemetry::metrics::{BuildInfo, MetricsRegistry};
+use portolan_telemetry::metrics::BuildInfo;
+use portolan_telemetry::metrics::MetricsRegistry;
 use prometheus::IntCounter;
 use tokio::runtime::Builder;
 use tracing::Level;
 
-use crate::cli::{LogFormat, ServerOptions};
+use crate::cli::LogFormat;
+use crate::cli::ServerOptions;
 use crate::version;
 
 /// Initializes logging from the options and the configuration.

@@ -8,15 +8,25 @@ mod takeover;
 mod translate;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::OnceLock;
+use std::sync::PoisonError;
 
 use portolan_config as config;
-use portolan_config::{Located, ServerBlock};
-use portolan_feed::{DesiredBySource, DesiredState, PublisherElection};
+use portolan_config::Located;
+use portolan_config::ServerBlock;
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredState;
+use portolan_feed::PublisherElection;
 use portolan_proto::Name;
-use portolan_publish::{
-    Provider, PublishFamilies, PublishReports, Publisher, RunResult, TakeoverHandle,
-};
+use portolan_publish::Provider;
+use portolan_publish::PublishFamilies;
+use portolan_publish::PublishReports;
+use portolan_publish::Publisher;
+use portolan_publish::RunResult;
+use portolan_publish::TakeoverHandle;
 use portolan_table::LayerId;
 use portolan_wan::WanMonitor;
 use prometheus::Registry;
@@ -25,15 +35,18 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::translate::{job, publisher_config, rfc2136, web};
-use crate::flush::ActiveCaches;
-use crate::source::RunningSource;
-
-pub(crate) use self::collect::{DesiredCollector, primary_source};
+pub(crate) use self::collect::DesiredCollector;
+pub(crate) use self::collect::primary_source;
 pub(crate) use self::command::publish;
 pub(crate) use self::report::ZoneReport;
 pub(crate) use self::routes::routes;
 pub(crate) use self::takeover::names_to_take_over;
+use self::translate::job;
+use self::translate::publisher_config;
+use self::translate::rfc2136;
+use self::translate::web;
+use crate::flush::ActiveCaches;
+use crate::source::RunningSource;
 
 /// The manager of all running publishers, kept across reloads. Clones share their state.
 #[derive(Clone)]

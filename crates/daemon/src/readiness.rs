@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use portolan_telemetry::readiness::{Readiness, ReadinessLatch};
+use portolan_telemetry::readiness::Readiness;
+use portolan_telemetry::readiness::ReadinessLatch;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;

@@ -7,12 +7,17 @@ use portolan_check::HealthProber;
 use portolan_dnstap::DnstapOutputs;
 use portolan_forward as forward;
 use portolan_pool::PoolRegistry;
-use portolan_server::{ClientLimits, RefusedClientLog, Server};
-use portolan_table::{RecordTable, TableBuilder};
+use portolan_server::ClientLimits;
+use portolan_server::RefusedClientLog;
+use portolan_server::Server;
+use portolan_table::RecordTable;
+use portolan_table::TableBuilder;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::IntGaugeVec;
+use prometheus::Opts;
+use prometheus::Registry;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -24,10 +29,13 @@ use crate::clusters::ActiveClusters;
 use crate::flush::ActiveCaches;
 use crate::memory;
 use crate::network::NetworkMonitor;
-use crate::pipeline::{TransferServices, ZoneServices};
+use crate::pipeline::TransferServices;
+use crate::pipeline::ZoneServices;
 use crate::publish::Publishers;
 use crate::readiness::ReadinessGate;
-use crate::source::{LayerAllocator, SourceDirectives, SourceServices};
+use crate::source::LayerAllocator;
+use crate::source::SourceDirectives;
+use crate::source::SourceServices;
 
 /// The process-wide services that outlive reloads and are shared by all generations.
 pub(crate) struct SharedServices {
@@ -177,7 +185,9 @@ impl SharedServices {
 /// Raises the soft limit on open files to the hard limit if possible, and returns the resulting
 /// limit.
 fn raise_descriptor_limit() -> u64 {
-    use nix::sys::resource::{Resource, getrlimit, setrlimit};
+    use nix::sys::resource::Resource;
+    use nix::sys::resource::getrlimit;
+    use nix::sys::resource::setrlimit;
     match getrlimit(Resource::RLIMIT_NOFILE) {
         Ok((soft, hard)) if soft < hard => {
             // The soft limit only protects old programs that use select(2).

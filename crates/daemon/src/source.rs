@@ -17,15 +17,16 @@ mod traefik_externals;
 use portolan_config::ServerBlock;
 use prometheus::Registry;
 
-use self::directive::SourceDirective;
-
 pub(crate) use self::context::SourceServices;
 pub(crate) use self::directive::SourceConfig;
+use self::directive::SourceDirective;
 pub(crate) use self::identity::SourceIdentity;
-pub(crate) use self::inspector::{EngineHandle, SourceInspector};
+pub(crate) use self::inspector::EngineHandle;
+pub(crate) use self::inspector::SourceInspector;
 pub(crate) use self::layers::LayerAllocator;
 pub(crate) use self::publish_input::PublishInput;
-pub(crate) use self::running::{RunningSource, SourceInfo};
+pub(crate) use self::running::RunningSource;
+pub(crate) use self::running::SourceInfo;
 
 /// The directives that provide name sources, in the order in which a server block searches them.
 pub(crate) struct SourceDirectives(Vec<Box<dyn SourceDirective>>);
@@ -55,7 +56,8 @@ impl SourceDirectives {
 
 #[cfg(test)]
 mod tests {
-    use portolan_config::{LoadOptions, load_corefile};
+    use portolan_config::LoadOptions;
+    use portolan_config::load_corefile;
 
     use super::*;
 

@@ -3,10 +3,18 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_certificates::{CertificateSource, CertificateWatcher, ClientAuth, ServerTls};
-use portolan_config::{self as config, DdrPolicy, Tls, TlsCertificateSource};
-use portolan_server::{DesignatedResolver, ListenAddr};
-use portolan_transport::{authorities, system_authorities};
+use portolan_certificates::CertificateSource;
+use portolan_certificates::CertificateWatcher;
+use portolan_certificates::ClientAuth;
+use portolan_certificates::ServerTls;
+use portolan_config::DdrPolicy;
+use portolan_config::Tls;
+use portolan_config::TlsCertificateSource;
+use portolan_config::{self as config};
+use portolan_server::DesignatedResolver;
+use portolan_server::ListenAddr;
+use portolan_transport::authorities;
+use portolan_transport::system_authorities;
 
 /// Builds the TLS settings of a directive, with certificates that reload on change. Returns `None`
 /// if TLS is off.

@@ -5,15 +5,21 @@ mod screen;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use portolan_console::{ListPage, NameChangeItem, ServerStatus, UpstreamItem, show_status, table};
-
-use crate::admin_client::AdminTarget;
-use crate::cli::{ServerOptions, TopArgs};
-use crate::console::TopName;
-use crate::inspect::{parse_response, show_upstreams};
-use crate::terminal::print_error;
+use portolan_console::ListPage;
+use portolan_console::NameChangeItem;
+use portolan_console::ServerStatus;
+use portolan_console::UpstreamItem;
+use portolan_console::show_status;
+use portolan_console::table;
 
 use self::screen::TerminalScreen;
+use crate::admin_client::AdminTarget;
+use crate::cli::ServerOptions;
+use crate::cli::TopArgs;
+use crate::console::TopName;
+use crate::inspect::parse_response;
+use crate::inspect::show_upstreams;
+use crate::terminal::print_error;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 

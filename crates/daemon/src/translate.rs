@@ -10,11 +10,16 @@ use ipnet::IpNet;
 use nix::net::if_::if_nametoindex;
 use portolan_config as config;
 use portolan_forward as forward;
-use portolan_forward::{AllowedClients, NeighborNetworks};
-use portolan_proto::{Name, Rcode};
-use portolan_server::{
-    ClientNetworks, Fallthrough, HostNetworks, SocketOptions, TimeoutOverrides, UnknownNameAction,
-};
+use portolan_forward::AllowedClients;
+use portolan_forward::NeighborNetworks;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_server::ClientNetworks;
+use portolan_server::Fallthrough;
+use portolan_server::HostNetworks;
+use portolan_server::SocketOptions;
+use portolan_server::TimeoutOverrides;
+use portolan_server::UnknownNameAction;
 
 /// Translates a `multisocket` directive.
 pub(crate) fn sockets(from: config::Multisocket) -> SocketOptions {

@@ -2,9 +2,12 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
-};
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
 
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 

@@ -5,5 +5,7 @@ mod documents;
 mod records;
 
 pub(crate) use self::command::command;
-pub(crate) use self::documents::{document, page_route, route};
+pub(crate) use self::documents::document;
+pub(crate) use self::documents::page_route;
+pub(crate) use self::documents::route;
 pub(crate) use self::records::track_records;

@@ -80,7 +80,9 @@ mod unused_networks;
 pub(crate) use actions::InspectionRequest;
 pub(crate) use actions::InventoryActions;
 pub(crate) use actions::ServingNotice;
-pub(crate) use faults::{AddressProblem, InventoryProblem, LabelDiagnostics};
+pub(crate) use faults::AddressProblem;
+pub(crate) use faults::InventoryProblem;
+pub(crate) use faults::LabelDiagnostics;
 
 /// The state machine that tracks the containers and services of one engine.
 #[derive(Debug)]

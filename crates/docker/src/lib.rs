@@ -73,12 +73,11 @@ pub use labels::MAX_TTL;
 pub use labels::NAMES_LABEL;
 pub use labels::TARGET_LABEL;
 pub use labels::TTL_LABEL;
+#[cfg(any(test, fuzzing))]
+pub use labels::fuzz::check as fuzz_labels;
 pub use metrics::DockerMetrics;
 pub use model::WorkloadKind;
 pub use pattern::DerivedNames;
 pub use sink::InitialSyncState;
 pub use task::DockerHandle;
 pub use task::DockerTask;
-
-#[cfg(any(test, fuzzing))]
-pub use labels::fuzz::check as fuzz_labels;

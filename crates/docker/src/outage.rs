@@ -4,19 +4,28 @@
 //! and one for each later cause that does not go away by itself.
 
 use std::error::Error as StdError;
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::fs;
+use std::io;
+use std::iter;
+use std::os::unix::fs::FileTypeExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use std::{fs, io, iter};
+use std::time::Duration;
+use std::time::Instant;
 
-use nix::unistd::{Gid, getegid, getgroups};
+use nix::unistd::Gid;
+use nix::unistd::getegid;
+use nix::unistd::getgroups;
 use portolan_problems::ProblemReporter;
 use portolan_transport::HttpError;
 use tokio_rustls::rustls;
 
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
-use crate::problems::{self, DOCKER_AWAY, OutageCause, PLUGIN};
+use crate::problems::DOCKER_AWAY;
+use crate::problems::OutageCause;
+use crate::problems::PLUGIN;
+use crate::problems::{self};
 
 /// The time after which a socket that refuses connections is considered stale. An engine restart
 /// takes less.

@@ -9,8 +9,11 @@ use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
 use crate::config::DockerConfig;
-use crate::flagged::{FlaggedName, ScreeningVerdict};
-use crate::labels::{self, LabelRequest, LabelTarget};
+use crate::flagged::FlaggedName;
+use crate::flagged::ScreeningVerdict;
+use crate::labels::LabelRequest;
+use crate::labels::LabelTarget;
+use crate::labels::{self};
 use crate::model::NamingInputs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +113,10 @@ mod tests {
 
     use super::*;
     use crate::EngineEndpoint;
-    use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState};
+    use crate::model::HealthStatus;
+    use crate::model::Labels;
+    use crate::model::ObservedContainer;
+    use crate::model::ProcessState;
 
     const NAMES: &str = "*.org localhost a.localhost wpad.lan *.lan";
 

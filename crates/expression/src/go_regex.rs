@@ -6,7 +6,8 @@
 
 use std::str::Chars;
 
-use regex::{Regex, escape};
+use regex::Regex;
+use regex::escape;
 
 use crate::regex_budget::compile;
 

@@ -25,7 +25,6 @@ mod record_type;
 mod regex_budget;
 
 use condition::QueryCondition;
-
 pub use go_regex::compile_regex;
 pub use property::ExpressionInput;
 pub use range::parse_range;

@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-use ipnet::{IpNet, Ipv4Net};
+use ipnet::IpNet;
+use ipnet::Ipv4Net;
 
 /// Parses a range in CIDR notation, or a single address.
 ///

@@ -4,7 +4,9 @@
 
 use std::cell::Cell;
 
-use regex::{Error, Regex, RegexBuilder};
+use regex::Error;
+use regex::Regex;
+use regex::RegexBuilder;
 
 const MAX_TOTAL: usize = 256 << 20;
 

@@ -44,6 +44,7 @@ pub use hosts::HostsMetrics;
 pub use hosts::HostsTask;
 pub use hosts::InlineLine;
 pub use mounts::is_stale_mount;
-pub use problems::{STALE_MOUNT, stale_mount};
+pub use problems::STALE_MOUNT;
+pub use problems::stale_mount;
 pub use sink::FileTaskHandle;
 pub use write_watch::WriteWatch;

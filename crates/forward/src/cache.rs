@@ -22,18 +22,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::time::Instant;
 
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Section;
-
-use crate::ForwardAnswer;
-use crate::ForwardContext;
-use crate::Question;
-use crate::metrics::CacheMetrics;
 pub use config::CacheConfig;
 pub use config::CacheLabels;
 pub use config::CacheStoreConfig;
@@ -45,7 +33,19 @@ pub(crate) use key::CacheKey;
 pub(crate) use lifetime::ResponseKind;
 pub use names::FlushSelector;
 pub use peek::PeekedAnswer;
+use portolan_proto::Ede;
+use portolan_proto::Flags;
+use portolan_proto::Message;
+use portolan_proto::Name;
+use portolan_proto::Qname;
+use portolan_proto::Rcode;
+use portolan_proto::Section;
 use store::CacheStore;
+
+use crate::ForwardAnswer;
+use crate::ForwardContext;
+use crate::Question;
+use crate::metrics::CacheMetrics;
 
 /// The time for which our own failures are cached. It is the minimum that RFC 9520 §3.2 allows,
 /// because upstreams recover sooner than zones are repaired.

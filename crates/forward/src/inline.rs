@@ -29,7 +29,12 @@ use rustix::io::Errno;
 use rustix::net::RecvFlags;
 use rustix::net::SendFlags;
 use slab::Slab;
+use socket::IdleSocketRef;
+use socket::InlineSocket;
+use socket::close;
 use tokio::time::Instant;
+use upstream::InlineUpstream;
+use upstream::SentQueryRef;
 
 use crate::ForwardAnswer;
 use crate::Question;
@@ -43,11 +48,6 @@ use crate::upstream::Upstream;
 use crate::upstream::exchange::UDP_PAYLOAD;
 use crate::upstream::udp::StartedExchange;
 use crate::upstream::udp::idle::IdleSockets;
-use socket::IdleSocketRef;
-use socket::InlineSocket;
-use socket::close;
-use upstream::InlineUpstream;
-use upstream::SentQueryRef;
 
 /// Forwards queries over UDP for one worker thread, without tasks. `T` is the caller's state for
 /// each query.

@@ -77,6 +77,7 @@ pub use resolver::loops::QueryOrigin;
 pub use sockets::SocketBudget;
 pub use stanza::ForwardStanza;
 pub use stanza::error::StanzaBuildError;
-pub use stanza::maintenance::{PreviousStanzas, UnstartedStanza};
+pub use stanza::maintenance::PreviousStanzas;
+pub use stanza::maintenance::UnstartedStanza;
 pub use stanza::race::TOTAL_BUDGET;
 pub use upstream::state::UpstreamStatus;

@@ -9,6 +9,9 @@ use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use cache::CacheFamilies;
+pub(crate) use cache::CacheMetrics;
+pub(crate) use cache::StoreMetrics;
 use portolan_proto::Rcode;
 use prometheus::Histogram;
 use prometheus::HistogramOpts;
@@ -18,11 +21,6 @@ use prometheus::IntCounterVec;
 use prometheus::Opts;
 use prometheus::Registry;
 use prometheus::core::Collector;
-
-use cache::CacheFamilies;
-
-pub(crate) use cache::CacheMetrics;
-pub(crate) use cache::StoreMetrics;
 pub(crate) use tally::LocalUpstreamMetrics;
 
 /// The Prometheus metric families of forwarding and caching. Clones share them.

@@ -12,8 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use fetcher::UpstreamFetcher;
+use fetcher::clock;
+pub(crate) use inline_query::InlineQuery;
+pub(crate) use inline_query::InlineVerdict;
+pub use inline_query::UnfinishedQuery;
 use portolan_proto::Qname;
 use portolan_proto::Rtype;
+pub use preview::ForwardPreview;
 
 use crate::CacheHit;
 use crate::ForwardAnswer;
@@ -26,12 +32,6 @@ use crate::ResponseCache;
 use crate::cache::CacheEntry;
 use crate::cache::CacheLookup;
 use crate::resolver::loops::LoopDetector;
-use fetcher::UpstreamFetcher;
-use fetcher::clock;
-pub(crate) use inline_query::InlineQuery;
-pub(crate) use inline_query::InlineVerdict;
-pub use inline_query::UnfinishedQuery;
-pub use preview::ForwardPreview;
 
 /// Answers queries from the cache and from upstreams.
 ///

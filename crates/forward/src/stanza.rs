@@ -43,7 +43,8 @@ use crate::UpstreamStatus;
 use crate::problems::UpstreamOutage;
 use crate::special_use::SpecialUseKind;
 use crate::stanza::hedge::HedgeBudget;
-use crate::stanza::maintenance::{PreviousStanzas, UnstartedStanza};
+use crate::stanza::maintenance::PreviousStanzas;
+use crate::stanza::maintenance::UnstartedStanza;
 use crate::stanza::origin::SourceAddresses;
 use crate::stanza::origin::origins;
 use crate::stanza::origin::targets;
@@ -565,9 +566,8 @@ fn scope(from: &[Name], block: &[Name]) -> Vec<Name> {
 #[cfg(test)]
 mod tests {
     use prometheus::Registry;
-    use tokio_util::task::TaskTracker;
-
     use tokio_util::sync::CancellationToken;
+    use tokio_util::task::TaskTracker;
 
     use super::*;
     use crate::ForwardFamilies;

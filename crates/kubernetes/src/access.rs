@@ -1,15 +1,20 @@
 //! Locates the API server and loads the credentials for it.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyper::header::HeaderValue;
-use portolan_transport::{
-    CertificateError, HostPort, IdentityPaths, ServerEndpoint, client_config_with,
-    parse_authorities, system_authorities,
-};
+use portolan_transport::CertificateError;
+use portolan_transport::HostPort;
+use portolan_transport::IdentityPaths;
+use portolan_transport::ServerEndpoint;
+use portolan_transport::client_config_with;
+use portolan_transport::parse_authorities;
+use portolan_transport::system_authorities;
 
-use crate::kubeconfig::{self, KubeconfigContext};
+use crate::kubeconfig::KubeconfigContext;
+use crate::kubeconfig::{self};
 
 /// The source of an API server's address and credentials. Its files are read again for each
 /// request, because tokens and certificates are rotated; the context name stays fixed.

@@ -5,9 +5,15 @@ use std::time::Duration;
 
 use hyper::Request;
 use hyper::body::Incoming;
-use hyper::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER, USER_AGENT};
+use hyper::header::ACCEPT;
+use hyper::header::AUTHORIZATION;
+use hyper::header::RETRY_AFTER;
+use hyper::header::USER_AGENT;
 use portolan_text::percent_encoded;
-use portolan_transport::{BodyLines, HttpClient, HttpError, read_body};
+use portolan_transport::BodyLines;
+use portolan_transport::HttpClient;
+use portolan_transport::HttpError;
+use portolan_transport::read_body;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -15,7 +21,8 @@ use tokio_util::task::TaskTracker;
 use crate::access::ClusterAccess;
 use crate::json;
 use crate::kind::ResourceKind;
-use crate::object::{KubeObject, ObjectSet};
+use crate::object::KubeObject;
+use crate::object::ObjectSet;
 use crate::retry::ApiRequestError;
 
 /// An HTTP client for list and watch requests to one Kubernetes API server.

@@ -1,6 +1,9 @@
 //! Shares watchers between directives, and thereby across reloads.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+use std::sync::Weak;
 
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -12,7 +15,9 @@ use crate::api::ApiServerClient;
 use crate::config::KubernetesConfig;
 use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
-use crate::watcher::{KindWatcher, WatchSnapshot, WatcherContext};
+use crate::watcher::KindWatcher;
+use crate::watcher::WatchSnapshot;
+use crate::watcher::WatcherContext;
 
 /// The registry of a process's Kubernetes clients, through which directives share them.
 pub struct KubernetesClients {

@@ -10,18 +10,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use portolan_feed::DesiredRecord;
-use portolan_proto::{Name, Rdata};
+use portolan_proto::Name;
+use portolan_proto::Rdata;
 use portolan_target::PublicAddresses;
 use tokio::time::Instant;
 
+pub(crate) use self::entry::InventoryEntry;
 use crate::config::KubernetesConfig;
 use crate::kind::ResourceKind;
 use crate::object::ObjectSet;
 use crate::outcome::OmissionReason;
 use crate::reader;
-use crate::records::{self, ZoneRecords};
-
-pub(crate) use self::entry::InventoryEntry;
+use crate::records::ZoneRecords;
+use crate::records::{self};
 
 /// The objects of one directive, with the names that each produces.
 pub(crate) struct ObjectInventory {

@@ -1,10 +1,12 @@
 //! Reads one context from a kubeconfig in YAML or JSON.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_yaml::{NodeId, YamlDocument};
+use portolan_yaml::NodeId;
+use portolan_yaml::YamlDocument;
 
 /// The server address and credentials of one kubeconfig context.
 #[derive(Default)]

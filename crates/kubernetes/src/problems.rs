@@ -1,10 +1,12 @@
 //! The problems of Kubernetes sources.
 
-use portolan_problems::{Problem, ProblemKind};
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
 
 use crate::config::PLUGIN;
 use crate::kind::ResourceKind as Resource;
-use crate::object::{MAX_OBJECTS, ObjectKey};
+use crate::object::MAX_OBJECTS;
+use crate::object::ObjectKey;
 use crate::outcome::ObjectOmission;
 
 pub(crate) const UNREACHABLE: ProblemKind = ProblemKind::critical("kubernetes_away");

@@ -11,15 +11,22 @@ mod targets;
 
 use std::sync::Arc;
 
-use portolan_feed::{DesiredRecord, Precedence};
-use portolan_proto::{Name, Rtype};
+use portolan_feed::DesiredRecord;
+use portolan_feed::Precedence;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
 use portolan_table::MAX_VALUES;
 use portolan_target::PublicAddresses;
 
 use self::targets::ResolvedTargets;
 use crate::config::KubernetesConfig;
-use crate::object::{KeyValuePairs, KubeObject, ObjectSet, ObjectSpec};
-use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
+use crate::object::KeyValuePairs;
+use crate::object::KubeObject;
+use crate::object::ObjectSet;
+use crate::object::ObjectSpec;
+use crate::outcome::ObjectOmission;
+use crate::outcome::ObjectRecords;
+use crate::outcome::OmissionReason;
 
 /// The state for deriving the names and records of one Kubernetes object.
 struct ObjectReader<'a> {

@@ -3,7 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use portolan_transport::{Backoff, HttpError};
+use portolan_transport::Backoff;
+use portolan_transport::HttpError;
 
 /// The reason why a list or watch request to the Kubernetes API failed.
 #[derive(Debug, thiserror::Error)]

@@ -3,10 +3,14 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_target::{AllDownPolicy, PoolDefinition, PublicAddresses, SHORT_TTL};
+use portolan_target::AllDownPolicy;
+use portolan_target::PoolDefinition;
+use portolan_target::PublicAddresses;
+use portolan_target::SHORT_TTL;
 use tokio::time::Instant;
 
-use crate::status::{TargetState, TargetStatus};
+use crate::status::TargetState;
+use crate::status::TargetStatus;
 
 /// The addresses and TTL that a pool currently serves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -100,7 +104,8 @@ fn first_tier(
 
 #[cfg(test)]
 mod tests {
-    use portolan_target::{AddressTarget, VoteTally};
+    use portolan_target::AddressTarget;
+    use portolan_target::VoteTally;
 
     use super::*;
 

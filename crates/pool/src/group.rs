@@ -1,6 +1,9 @@
 //! The pools of one server block.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
 
 use portolan_target::PoolDefinition;
 use tokio::sync::watch;

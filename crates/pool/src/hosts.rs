@@ -7,11 +7,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_target::{MAX_HOST_ADDRESSES, PoolDefinition};
+use portolan_target::MAX_HOST_ADDRESSES;
+use portolan_target::PoolDefinition;
 use tokio::net::lookup_host;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
+use tokio::time::timeout;
 
 use crate::status::HostStatus;
 
@@ -132,7 +135,8 @@ fn update(host: &mut HostStatus, result: Result<Vec<IpAddr>, String>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicU8, Ordering};
+    use std::sync::atomic::AtomicU8;
+    use std::sync::atomic::Ordering;
 
     use tokio::time::Instant;
 

@@ -23,6 +23,10 @@ mod running;
 mod status;
 
 pub use group::PoolGroup;
-pub use pools::{PoolRegistry, PoolSink};
+pub use pools::PoolRegistry;
+pub use pools::PoolSink;
 pub use resolved::SharedPool;
-pub use status::{HostStatus, PoolStatus, TargetState, TargetStatus};
+pub use status::HostStatus;
+pub use status::PoolStatus;
+pub use status::TargetState;
+pub use status::TargetStatus;

@@ -1,6 +1,8 @@
 //! The OPT pseudo-record (RFC 6891).
 
-use crate::{Ede, Rcode, Rtype};
+use crate::Ede;
+use crate::Rcode;
+use crate::Rtype;
 
 /// Option code of the name server identifier (RFC 5001 §2.3).
 pub const OPTION_NSID: u16 = 3;

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use crate::{Opcode, Rcode};
+use crate::Opcode;
+use crate::Rcode;
 
 /// The second 16 bits of a message header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

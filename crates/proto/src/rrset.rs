@@ -3,7 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::{Qname, Rdata, Rtype};
+use crate::Qname;
+use crate::Rdata;
+use crate::Rtype;
 
 /// All records of one owner and type, encoded once so that answering only copies octets.
 ///

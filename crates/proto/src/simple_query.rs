@@ -8,7 +8,13 @@
 //! [`Query::read`]: crate::Query::read
 //! [`ResponseWriter`]: crate::ResponseWriter
 
-use crate::{EdnsOptions, Flags, HEADER_LEN, NegativeSoa, Qname, ResponseHeader, Rtype};
+use crate::EdnsOptions;
+use crate::Flags;
+use crate::HEADER_LEN;
+use crate::NegativeSoa;
+use crate::Qname;
+use crate::ResponseHeader;
+use crate::Rtype;
 
 /// A query with one question of class IN and at most an OPT record, parsed for the fast path. The
 /// lower-case name is stored separately in a `Qname`.

@@ -21,6 +21,14 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+pub(crate) use goal::NO_ZONE_REASONS;
+pub(crate) use goal::OTHER_TYPE;
+pub use goal::SubstituteTarget;
+use goal::ZoneGoals;
+pub(crate) use goal::published_values;
+use name::NamePlanner;
+pub use networks::AddressFilter;
+pub use networks::AddressRange;
 use portolan_feed::DesiredRecord;
 use portolan_feed::ProviderSpecific;
 use portolan_proto::Name;
@@ -28,27 +36,17 @@ use portolan_proto::Rdata;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_zone::Zone;
-
-use crate::ownership;
-use crate::ownership::AdoptionRule;
-use crate::ownership::OwnershipKey;
-use crate::ownership::OwnershipNames;
-
-pub(crate) use goal::NO_ZONE_REASONS;
-pub(crate) use goal::OTHER_TYPE;
-pub use goal::SubstituteTarget;
-pub(crate) use goal::published_values;
-pub use networks::AddressFilter;
-pub use networks::AddressRange;
 pub(crate) use reverse::add_pointers;
 pub(crate) use reverse::keep_pointers;
 pub(crate) use reverse::waiting_names;
 pub use scope::DomainFilter;
 pub use scope::NameScope;
-
-use goal::ZoneGoals;
-use name::NamePlanner;
 use zone_index::ZoneIndex;
+
+use crate::ownership;
+use crate::ownership::AdoptionRule;
+use crate::ownership::OwnershipKey;
+use crate::ownership::OwnershipNames;
 
 /// Read access to the records of a zone as a provider listed them.
 pub trait ZoneContent {

@@ -15,11 +15,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::SystemTime;
 
+use leader::Candidacy;
+pub use once::RunResult;
 use portolan_feed::DesiredBySource;
 use portolan_feed::DesiredRecord;
 use portolan_feed::PeerPublishState;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
+use public::PublicAddressTracker;
+pub use takeover::TakeoverHandle;
+use takeover::TakeoverQueue;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -37,13 +42,6 @@ use crate::report::ZoneStatus;
 use crate::report::problems;
 use crate::schedule::CycleSchedule;
 use crate::schedule::CycleTiming;
-
-pub use once::RunResult;
-pub use takeover::TakeoverHandle;
-
-use leader::Candidacy;
-use public::PublicAddressTracker;
-use takeover::TakeoverQueue;
 
 /// The configuration of one publisher.
 #[derive(Clone, Debug)]

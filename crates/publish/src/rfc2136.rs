@@ -19,11 +19,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use packed::PackedZone;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_tsig::TsigKey;
+use session::UpdateSession;
 use tokio::time::Instant;
+use update::DynamicUpdate;
 
 use crate::error::PublishError;
 use crate::plan::NameChange;
@@ -32,11 +35,6 @@ use crate::provider::ChangeOutcome;
 use crate::provider::NameLookups;
 use crate::provider::Provider;
 use crate::report::problems;
-
-pub use packed::PackedZone;
-
-use session::UpdateSession;
-use update::DynamicUpdate;
 
 /// A provider that publishes by dynamic update (RFC 2136) to one of several servers with the same
 /// zones.

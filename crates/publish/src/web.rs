@@ -24,11 +24,25 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use apply::ApplyProgress;
+pub use client::ApiClient;
+pub use client::ApiEndpoint;
+pub use client::ApiToken;
+pub use cloudflare::CloudflareApi;
+use dropped::UnlistedOwnership;
+pub use gandi::GandiApi;
+use listing::ListedRecord;
+use listing::ListedRecords;
+use listing::RrsetKey;
+pub use listing::ZoneListing;
 use portolan_feed::DesiredBySource;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
+use properties::SourceProperties;
+use step::WriteStep;
 use tokio::time::Instant;
+pub use webhook::WebhookApi;
 
 use crate::error::PublishError;
 use crate::ownership;
@@ -40,22 +54,6 @@ use crate::provider::ApplyResult;
 use crate::provider::ChangeOutcome;
 use crate::provider::NameLookups;
 use crate::provider::Provider;
-
-pub use client::ApiClient;
-pub use client::ApiEndpoint;
-pub use client::ApiToken;
-pub use cloudflare::CloudflareApi;
-pub use gandi::GandiApi;
-pub use listing::ZoneListing;
-pub use webhook::WebhookApi;
-
-use apply::ApplyProgress;
-use dropped::UnlistedOwnership;
-use listing::ListedRecord;
-use listing::ListedRecords;
-use listing::RrsetKey;
-use properties::SourceProperties;
-use step::WriteStep;
 
 /// A provider that is managed through an HTTP API.
 pub struct HttpProvider {

@@ -221,7 +221,10 @@ mod tests {
 
     #[test]
     fn the_first_matching_policy_decides() {
-        use AclAction::{Allow, Block, Drop, Filter};
+        use AclAction::Allow;
+        use AclAction::Block;
+        use AclAction::Drop;
+        use AclAction::Filter;
         let rules = [
             AclRule {
                 zones: vec![name("home.test")],

@@ -8,11 +8,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_proto::{Name, OPTION_PADDING, Query, Rtype, pad};
+use portolan_proto::Name;
+use portolan_proto::OPTION_PADDING;
+use portolan_proto::Query;
+use portolan_proto::Rtype;
+use portolan_proto::pad;
 use portolan_zone::ZoneMap;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 

@@ -186,7 +186,8 @@ mod tests {
 
     #[test]
     fn names_of_this_host_are_answered_and_no_others() {
-        use Section::{Answer, Authority};
+        use Section::Answer;
+        use Section::Authority;
         let (found, missing) = (Rcode::NOERROR, Rcode::NXDOMAIN);
         let nets = "127.in-addr.arpa.";
         for (name, qtype, expected) in [

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use acl::AclFamilies;
+use listeners::ListenerFamilies;
 use portolan_proto::Rtype;
 use prometheus::IntCounter;
 use prometheus::IntCounterVec;
@@ -22,9 +24,6 @@ use crate::histogram;
 use crate::histogram::HistogramScale;
 use crate::histogram::IntHistogram;
 use crate::histogram::IntHistogramVec;
-
-use acl::AclFamilies;
-use listeners::ListenerFamilies;
 
 /// The Prometheus metric families of the server.
 #[derive(Clone, Debug)]

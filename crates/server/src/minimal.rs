@@ -73,7 +73,9 @@ mod tests {
 
     #[test]
     fn only_a_response_with_an_answer_loses_its_other_sections() {
-        use Section::{Additional, Answer, Authority};
+        use Section::Additional;
+        use Section::Answer;
+        use Section::Authority;
         let all = [Answer, Answer, Authority, Additional];
         assert_eq!(remaining_sections(Rcode::NOERROR, &all), [Answer, Answer]);
         assert_eq!(remaining_sections(Rcode::NXDOMAIN, &all), all);

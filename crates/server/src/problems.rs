@@ -2,7 +2,8 @@
 
 use std::io;
 
-use portolan_problems::{Problem, ProblemKind};
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
 
 use crate::ListenAddr;
 

@@ -6,6 +6,10 @@ mod options;
 use std::str::FromStr as _;
 use std::sync::Arc;
 
+use options::EdnsOptionList;
+pub use options::OptionAction;
+pub use options::OptionData;
+pub use options::OptionRewrite;
 use portolan_proto::Class;
 use portolan_proto::DecodedReply;
 use portolan_proto::Name;
@@ -18,9 +22,6 @@ use crate::FilterVerdict;
 use crate::QueryFilter;
 use crate::ResponseRewriter;
 use crate::RewrittenQuery;
-
-use options::EdnsOptionList;
-pub use options::{OptionAction, OptionData, OptionRewrite};
 
 /// A query filter that applies the `rewrite` rules of a server block.
 #[derive(Debug)]

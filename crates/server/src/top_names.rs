@@ -108,8 +108,9 @@ const MAX_NAMES: usize = 4096;
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use portolan_proto::Rtype;
+
+    use super::*;
 
     fn query(name: &str) -> Vec<u8> {
         crate::testing::query(name, Rtype::A)

@@ -15,6 +15,14 @@ use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+pub use answers::AnswerRecord;
+pub use blocks::StepOutcome;
+use blocks::TraceRecorder;
+pub use blocks::TraceStep;
+use blocks::TracedBlocks;
+pub use local::LayerTrace;
+pub use local::LocalTrace;
+pub use local::LocalTraceResult;
 use portolan_forward::ForwardPreview;
 use portolan_forward::PeekedAnswer;
 use portolan_proto::Class;
@@ -43,16 +51,6 @@ use crate::received::ServerState;
 use crate::rotation::RotationCounters;
 use crate::stages;
 use crate::top_names::TopNames;
-
-use blocks::TraceRecorder;
-use blocks::TracedBlocks;
-
-pub use answers::AnswerRecord;
-pub use blocks::StepOutcome;
-pub use blocks::TraceStep;
-pub use local::LayerTrace;
-pub use local::LocalTrace;
-pub use local::LocalTraceResult;
 
 /// A query to trace, with the client address to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]

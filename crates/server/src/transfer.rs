@@ -8,6 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+pub use limiter::TransferLimiter;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
@@ -16,14 +17,12 @@ use portolan_zone::TransferContent;
 use portolan_zone::Zone;
 use portolan_zone::is_newer;
 use prometheus::IntCounterVec;
-
-use crate::DnsRequest;
-use crate::ServedZones;
-
-pub use limiter::TransferLimiter;
 pub use rules::TransferClient;
 pub use rules::TransferRule;
 pub(crate) use sending::OutgoingTransfer;
+
+use crate::DnsRequest;
+use crate::ServedZones;
 
 /// The handler of outgoing zone transfers for one server block.
 pub struct TransferHandler {
@@ -150,7 +149,8 @@ impl fmt::Debug for TransferHandler {
 
 #[cfg(test)]
 mod tests {
-    use portolan_zone::{InputFile, ZoneMap};
+    use portolan_zone::InputFile;
+    use portolan_zone::ZoneMap;
     use prometheus::Opts;
 
     use super::*;

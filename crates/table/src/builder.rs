@@ -17,7 +17,9 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use layer::LayerState;
 use portolan_proto::Name;
+use sources::SourceRegistry;
 
 use crate::LayerId;
 use crate::LayerOptions;
@@ -37,9 +39,6 @@ use crate::claim::claims_at;
 use crate::listing::explain;
 use crate::packed::PackedRows;
 use crate::snapshot::LayerLookupParams;
-
-use layer::LayerState;
-use sources::SourceRegistry;
 
 /// The single writer of a [`RecordTable`], which applies changes from sources and publishes
 /// snapshots.

@@ -6,7 +6,8 @@
 
 use std::hash::BuildHasher as _;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering;
 
 use foldhash::quality::RandomState;
 use portolan_proto::Name;

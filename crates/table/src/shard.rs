@@ -21,7 +21,6 @@
 mod edit;
 
 pub(crate) use edit::ShardEdit;
-
 use portolan_proto::RrsetRef;
 use portolan_proto::are_equal;
 

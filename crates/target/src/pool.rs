@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::check::{CheckTiming, HealthCheck};
-use crate::target::{AddressTarget, alias};
+use crate::check::CheckTiming;
+use crate::check::HealthCheck;
+use crate::target::AddressTarget;
+use crate::target::alias;
 
 /// The configuration of a pool: a set of names that resolve to whichever of its targets are
 /// healthy.

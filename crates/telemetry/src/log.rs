@@ -34,15 +34,16 @@ use thiserror::Error;
 use tracing::Level;
 use tracing::subscriber::SetGlobalDefaultError;
 use tracing_subscriber::Registry;
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
+use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::Layer as _;
+use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::reload;
 
 use self::layer::LogLineLayer;
-use self::queue::LogQueue;
-
 pub use self::layer::set_redactor;
 pub use self::queue::DroppedLineCounter;
+use self::queue::LogQueue;
 pub use self::text::escape;
 
 /// The format and verbosity of the log.

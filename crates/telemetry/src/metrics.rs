@@ -9,17 +9,17 @@ mod callback;
 mod problems;
 mod process;
 
-use prometheus::{IntCounter, IntGauge, Opts, TextEncoder};
-
-use crate::log::DroppedLineCounter;
-
-use self::problems::ProblemCollector;
-use self::process::ProcessCollector;
-
 pub use prometheus;
+use prometheus::IntCounter;
+use prometheus::IntGauge;
+use prometheus::Opts;
 pub use prometheus::Registry;
+use prometheus::TextEncoder;
 
 pub use self::callback::CallbackMetric;
+use self::problems::ProblemCollector;
+use self::process::ProcessCollector;
+use crate::log::DroppedLineCounter;
 
 /// The Prometheus registry of the process, with the metrics about the process itself.
 ///

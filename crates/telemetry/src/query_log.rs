@@ -11,12 +11,17 @@ mod template;
 #[cfg(test)]
 mod tests;
 
-use tracing::{Level, enabled, info};
+use tracing::Level;
+use tracing::enabled;
+use tracing::info;
 
+pub use self::record::QueryLogEntry;
+pub use self::record::ResponseClass;
+pub use self::record::ResponseType;
+pub use self::template::COMBINED;
+pub use self::template::COMMON;
+pub use self::template::QueryLogFormat;
 use crate::log::QUERY_TARGET;
-
-pub use self::record::{QueryLogEntry, ResponseClass, ResponseType};
-pub use self::template::{COMBINED, COMMON, QueryLogFormat};
 
 /// Logs `record` with typed fields and the message rendered from `template`.
 pub fn emit(template: &QueryLogFormat, record: &QueryLogEntry<'_>) {

@@ -23,7 +23,6 @@ use anyhow::ensure;
 use hickory_proto::op::Message;
 use hickory_proto::op::MessageType;
 use hickory_proto::rr::RecordType;
-
 pub use load::LoadGenerator;
 pub use load::LoadPlan;
 pub use load::LoadReport;

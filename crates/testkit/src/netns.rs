@@ -27,15 +27,14 @@ use std::thread;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use nix::sched::CloneFlags;
-use nix::sched::setns;
-use nix::sched::unshare;
-
 pub use capture::CapturedPacket;
 pub use capture::PacketCapture;
 pub use impairment::PacketAction;
 pub use impairment::PacketImpairment;
 pub use network::VirtualNetwork;
+use nix::sched::CloneFlags;
+use nix::sched::setns;
+use nix::sched::unshare;
 
 /// A Linux network namespace, which exists as long as a handle to it is open or a process runs in
 /// it.

@@ -31,11 +31,10 @@ use anyhow::ensure;
 use nix::sys::resource::Resource;
 use nix::sys::resource::getrlimit;
 use nix::sys::resource::setrlimit;
+pub use nix::sys::signal::Signal;
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use tempfile::TempDir;
-
-pub use nix::sys::signal::Signal;
 
 /// The ports that tests choose from: above the well-known ones and below Linux's ephemeral range.
 const TEST_PORT_RANGE: Range<u16> = 10_000..32_000;

@@ -18,6 +18,7 @@ use portolan_proto::OPTION_TCP_KEEPALIVE;
 use portolan_proto::Qname;
 use portolan_proto::Query;
 use portolan_proto::Rtype;
+pub use reply::ReplyBuilder;
 use tokio::io::AsyncReadExt as _;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
@@ -26,8 +27,6 @@ use tokio::net::UdpSocket;
 use tokio_util::sync::CancellationToken;
 use tokio_util::sync::DropGuard;
 use tokio_util::task::TaskTracker;
-
-pub use reply::ReplyBuilder;
 
 /// The number of attempts to find a port that is free for both UDP and TCP.
 const BIND_ATTEMPTS: usize = 50;

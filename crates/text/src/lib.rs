@@ -16,7 +16,6 @@ mod percent;
 mod selector;
 mod words;
 
-pub use self::base64::base64;
 pub use decode::decode;
 pub use paste_errors::paste_error_hint;
 pub use pattern::NamePattern;
@@ -28,3 +27,5 @@ pub use selector::SelectorError;
 pub use words::is_quote;
 pub use words::unquoted;
 pub use words::words;
+
+pub use self::base64::base64;

@@ -1,17 +1,21 @@
 //! Problem reports for secondary zones, and for the secondaries of this server's zones.
 
 use std::fmt;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
+use std::io::{self};
 use std::net::SocketAddr;
 use std::path::Path;
 
-use portolan_problems::{Problem, ProblemKind};
-use portolan_proto::{Name, Rcode};
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
 use portolan_tsig::TsigVerifyError;
 use portolan_zone::TransferError;
 
+use crate::NotifyTarget;
+use crate::PrimaryError;
 use crate::store::StoreError;
-use crate::{NotifyTarget, PrimaryError};
 
 pub(crate) const ZONE_MISSING: ProblemKind = ProblemKind::critical("zone_missing");
 pub(crate) const ZONE_STALE: ProblemKind = ProblemKind::warning("zone_stale");

@@ -1,6 +1,7 @@
 //! A secondary that receives NOTIFY.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
+use std::net::SocketAddr;
 
 use portolan_proto::Name;
 use portolan_tsig::TsigKey;

@@ -1,19 +1,28 @@
 //! One round of public address lookups across all configured servers.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
+use std::net::SocketAddr;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use portolan_proto::is_global;
-use portolan_target::{InterfaceAddress, WanProtocol, WanServer, WanSettings};
-use portolan_transport::{GetRequest, HostPort, TlsVerification};
+use portolan_target::InterfaceAddress;
+use portolan_target::WanProtocol;
+use portolan_target::WanServer;
+use portolan_target::WanSettings;
+use portolan_transport::GetRequest;
+use portolan_transport::HostPort;
+use portolan_transport::TlsVerification;
 use serde_json::Value;
-use tokio::net::{TcpStream, lookup_host};
-use tokio::time::{Instant, timeout};
+use tokio::net::TcpStream;
+use tokio::net::lookup_host;
+use tokio::time::Instant;
+use tokio::time::timeout;
 
 use crate::accept::accept;
-use crate::family::{REFUSED, WanLookupResult};
+use crate::family::REFUSED;
+use crate::family::WanLookupResult;
 use crate::stun;
 
 /// Maximum size of an HTTP response body in bytes.

@@ -19,11 +19,6 @@ pub(crate) mod time;
 
 use std::sync::Arc;
 
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-
 use entry::EntryLexer;
 use entry::MasterEntry;
 use entry::Token;
@@ -33,6 +28,10 @@ pub(crate) use error::TextPosition;
 pub use error::WarningKind;
 pub use error::ZoneWarning;
 use mnemonic::class_of;
+use portolan_proto::Class;
+use portolan_proto::Name;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
 
 use crate::digest;
 use crate::fields;

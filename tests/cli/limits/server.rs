@@ -3,9 +3,16 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::process::{clock, free_port, pause};
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::pause;
 
-use super::inputs::{InputFiles, LimitCase, block, numbered, with_file, zone};
+use super::inputs::InputFiles;
+use super::inputs::LimitCase;
+use super::inputs::block;
+use super::inputs::numbered;
+use super::inputs::with_file;
+use super::inputs::zone;
 use crate::support::portolan;
 
 /// The time allowed for a debug build to read thousands of files on a busy machine.

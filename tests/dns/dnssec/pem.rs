@@ -3,15 +3,20 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
+use anyhow::ensure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tempfile::TempDir;
 
 use super::fixture::eventually;
-use super::keys::{self, DnssecKeyFiles};
-use super::validators::{Validators, dig_in_zone, validators_installed};
-use crate::cli::fixture::{ServerFixture, run};
+use super::keys::DnssecKeyFiles;
+use super::keys::{self};
+use super::validators::Validators;
+use super::validators::dig_in_zone;
+use super::validators::validators_installed;
+use crate::cli::fixture::ServerFixture;
+use crate::cli::fixture::run;
 use crate::support::needs;
 
 #[test]

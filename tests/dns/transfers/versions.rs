@@ -4,18 +4,25 @@ use std::net::UdpSocket;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use hickory_proto::op::{Message, OpCode};
+use anyhow::Context as _;
+use anyhow::ensure;
+use hickory_proto::op::Message;
+use hickory_proto::op::OpCode;
 use hickory_proto::rr::RData;
-use portolan_testkit::process::{TEST_TIMEOUT, clock, pause};
+use portolan_testkit::process::TEST_TIMEOUT;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
 
-use super::peer::{PeerKind, free_address};
+use super::peer::PeerKind;
+use super::peer::free_address;
 use super::serve;
 use crate::dns::clock::find_libfaketime;
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
 use crate::publish::fixture::eventually;
-use crate::support::{dig, needs, portolan};
+use crate::support::dig;
+use crate::support::needs;
+use crate::support::portolan;
 
 #[test]
 fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> anyhow::Result<()> {

@@ -6,7 +6,8 @@ use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::{serve, summarize};
+use super::serve;
+use super::summarize;
 use crate::console::fixture::EngineFixture;
 use crate::dns::upstream::ScriptedUpstream;
 

@@ -6,8 +6,13 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
-use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
-use serde_json::{Value, json};
+use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::free_port;
+use portolan_testkit::process::pause;
+use serde_json::Value;
+use serde_json::json;
 use tempfile::TempDir;
 
 /// A Kubernetes control plane with only etcd and an API server, and no controllers.

@@ -29,15 +29,14 @@ use memberlist_proto::Meta;
 use memberlist_proto::NodeState;
 use tokio::sync::mpsc;
 
-use crate::features::ProtocolFeatures;
-use crate::member::MemberId;
-use crate::replication::MAX_MEMBERS;
-
 use super::DropCounts;
 use super::GossipEvent;
 use super::gate::AdmissionGate;
 use super::gate::MAX_MESSAGE;
 use super::queue::BroadcastQueue;
+use crate::features::ProtocolFeatures;
+use crate::member::MemberId;
+use crate::replication::MAX_MEMBERS;
 
 /// The state that memberlist keeps for a member.
 pub(super) type MemberlistNode = Arc<NodeState<Arc<str>, SocketAddr>>;

@@ -5,16 +5,21 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 use portolan_target::AddressTarget;
-use portolan_text::{LabelSelector, SelectorError};
+use portolan_text::LabelSelector;
+use portolan_text::SelectorError;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
 use crate::directive::fallthrough::Fallthrough;
-use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
-use crate::token::{RawDirective, Token};
+use crate::token::RawDirective;
+use crate::token::Token;
 use crate::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...]")

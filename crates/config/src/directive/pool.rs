@@ -6,17 +6,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
-use portolan_target::{
-    AddressSource, AddressTarget, AllDownPolicy, HealthCheck, MAX_POOL_TARGETS, PoolDefinition,
-    PoolTarget,
-};
+use portolan_target::AddressSource;
+use portolan_target::AddressTarget;
+use portolan_target::AllDownPolicy;
+use portolan_target::HealthCheck;
+use portolan_target::MAX_POOL_TARGETS;
+use portolan_target::PoolDefinition;
+use portolan_target::PoolTarget;
 
 use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::read_ttl;
-use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
 use crate::scope::DirectiveScope;
-use crate::token::{RawDirective, Token};
+use crate::token::RawDirective;
+use crate::token::Token;
 use crate::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("pool NAME...")

@@ -8,22 +8,8 @@ mod values;
 
 use std::time::Duration;
 
-use portolan_proto::Rtype;
-
-use crate::diagnostic::ConfigError;
-use crate::directive::docker_cluster::read_ttl;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::pattern;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
-
 pub(crate) use environment::from_environment;
+use portolan_proto::Rtype;
 pub use publisher::Publish;
 pub use publisher::PublishAdopt;
 pub use publisher::PublishDeleteLimit;
@@ -38,6 +24,19 @@ pub use publisher::PublishUrl;
 pub use secret::AdoptKey;
 pub use secret::PublishKey;
 pub use secret::PublishToken;
+
+use crate::diagnostic::ConfigError;
+use crate::directive::docker_cluster::read_ttl;
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
+use crate::pattern;
+use crate::position::Located;
+use crate::scope::DirectiveScope;
+use crate::token::RawDirective;
+use crate::token::Token;
+use crate::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")

@@ -2,6 +2,10 @@
 
 mod options;
 
+pub use options::EdnsOptionRule;
+pub use options::OptionAction;
+pub use options::OptionData;
+pub use options::OptionVariable;
 use portolan_proto::Class;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
@@ -17,11 +21,6 @@ use crate::token::RawDirective;
 use crate::token::RawProperty;
 use crate::token::Token;
 use crate::words::ArgumentCursor;
-
-pub use options::EdnsOptionRule;
-pub use options::OptionAction;
-pub use options::OptionData;
-pub use options::OptionVariable;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new(
     "rewrite [continue|stop] FIELD [exact|prefix|suffix|substring|regex] FROM TO",

@@ -6,7 +6,10 @@ use std::time::Duration;
 use portolan_proto::Name;
 
 use crate::diagnostic::ConfigError;
-use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;

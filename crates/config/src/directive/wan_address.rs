@@ -1,15 +1,21 @@
 //! `wan-address`: configures the detection of the host's public address.
 
-use std::net::{Ipv6Addr, SocketAddrV6};
+use std::net::Ipv6Addr;
+use std::net::SocketAddrV6;
 use std::time::Duration;
 
-use portolan_target::{WanProtocol, WanServer, WanSettings};
+use portolan_target::WanProtocol;
+use portolan_target::WanServer;
+use portolan_target::WanSettings;
 
 use crate::address::ListenAddress;
 use crate::diagnostic::ConfigError;
 use crate::directive::health::read_address;
 use crate::directive::pool::read_number;
-use crate::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
+use crate::form::ArgumentForm;
+use crate::form::DirectiveForm;
+use crate::form::PropertyForm;
+use crate::form::TomlShape;
 use crate::position::Located;
 use crate::scope::DirectiveScope;
 use crate::token::RawDirective;

@@ -7,18 +7,26 @@
 //! Testing each sample against each stage is quadratic. In a large block, only `forward` directives
 //! are checked, each with one lookup of its ancestor zones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use portolan_proto::{Class, Name};
+use portolan_proto::Class;
+use portolan_proto::Name;
 
-use super::{StageInfo, has_traefik, reached};
+use super::StageInfo;
+use super::has_traefik;
+use super::reached;
+use crate::directive::DirectiveOccurrence;
+use crate::directive::ServerBlock;
 use crate::directive::fallthrough::Fallthrough;
 use crate::directive::forward::ForwardStanza;
-use crate::directive::rewrite::{NameMatchKind, RewriteAction};
+use crate::directive::rewrite::NameMatchKind;
+use crate::directive::rewrite::RewriteAction;
 use crate::directive::template::Template;
-use crate::directive::{DirectiveOccurrence, ServerBlock};
-use crate::position::{Located, SourcePosition};
-use crate::zone::{ancestors, list};
+use crate::position::Located;
+use crate::position::SourcePosition;
+use crate::zone::ancestors;
+use crate::zone::list;
 
 /// The number of zones and directives above which a block is too large for sampling.
 const MAX_SAMPLED: usize = 500;

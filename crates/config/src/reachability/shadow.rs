@@ -1,13 +1,15 @@
 //! Finds the zones of a server block that are shadowed by other blocks on the same listeners.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use portolan_proto::Name;
 
 use crate::directive::ServerBlock;
 use crate::directive::bind::BindTarget;
 use crate::key::Scheme;
-use crate::position::{Located, SourcePosition};
+use crate::position::Located;
+use crate::position::SourcePosition;
 use crate::zone::ancestors;
 
 /// Records in each block which of the zones that it mentions go to another block.

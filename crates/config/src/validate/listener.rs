@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::diagnostic::{Diagnostics, IgnoredExtent};
+use crate::diagnostic::Diagnostics;
+use crate::diagnostic::IgnoredExtent;
 use crate::directive::ServerBlock;
 use crate::key::Scheme;
 use crate::overlap::bind_targets;

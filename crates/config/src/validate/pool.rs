@@ -2,7 +2,8 @@
 
 use portolan_target::MAX_HOST_ADDRESSES;
 
-use crate::diagnostic::{ConfigError, Diagnostics};
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::position::Located;
 

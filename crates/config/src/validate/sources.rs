@@ -1,6 +1,7 @@
 //! The limit on the directives that provide local names.
 
-use crate::diagnostic::{ConfigError, Diagnostics};
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::position::Located;
 

@@ -4,7 +4,10 @@ use portolan_config::AnswerRule;
 use portolan_config::RewriteAction;
 
 use crate::convert::round_trip;
-use crate::support::{assert_refused, in_root, load, stanza};
+use crate::support::assert_refused;
+use crate::support::in_root;
+use crate::support::load;
+use crate::support::stanza;
 
 /// Valid stanzas in an unusual spelling, each with its usual spelling.
 const SPELLINGS: &[(&str, &str)] = &[

@@ -1,8 +1,10 @@
 //! Tests that settings without effect are listed as ignored.
 
-use portolan_config::{BUILTIN_COREFILE, IgnoredExtent};
+use portolan_config::BUILTIN_COREFILE;
+use portolan_config::IgnoredExtent;
 
-use crate::support::{in_root, load};
+use crate::support::in_root;
+use crate::support::load;
 
 /// Returns the directive, extent and line of each ignored setting, and asserts that each has a
 /// warning.

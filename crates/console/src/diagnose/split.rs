@@ -1,8 +1,12 @@
 //! Causes that arise where local names and public names share a domain.
 
-use super::{Diagnosis, MAX_VALUES};
-use crate::phrase::{join_abridged, join_list};
-use crate::{BypassedLocalName, LocalData, QueryFacts};
+use super::Diagnosis;
+use super::MAX_VALUES;
+use crate::BypassedLocalName;
+use crate::LocalData;
+use crate::QueryFacts;
+use crate::phrase::join_abridged;
+use crate::phrase::join_list;
 
 /// Top-level domains that have no public zones below them.
 const PRIVATE_DOMAINS: [&str; 13] = [

@@ -1,6 +1,8 @@
 //! Finds the query names that `rewrite` may turn into a given name.
 
-use portolan_config::{NameMatchKind, RewriteAction, ServerBlock};
+use portolan_config::NameMatchKind;
+use portolan_config::RewriteAction;
+use portolan_config::ServerBlock;
 use portolan_proto::Name;
 
 /// The rules of a block that change the query name.

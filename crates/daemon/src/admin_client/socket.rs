@@ -4,7 +4,8 @@
 use std::fs;
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixStream};
+use std::os::unix::net::SocketAddr;
+use std::os::unix::net::UnixStream;
 
 use portolan_telemetry::admin::SOCKET_PREFIX;
 

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use portolan_certificates::{
-    CertificateSource, CertificateStore, CertificateWarning, ServerCertificate,
-};
-use portolan_config::{DdrPolicy, DdrSettings, Tls};
+use portolan_certificates::CertificateSource;
+use portolan_certificates::CertificateStore;
+use portolan_certificates::CertificateWarning;
+use portolan_certificates::ServerCertificate;
+use portolan_config::DdrPolicy;
+use portolan_config::DdrSettings;
+use portolan_config::Tls;
 use portolan_transport::system_authorities;
 
 use crate::tls;

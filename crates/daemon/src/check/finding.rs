@@ -2,11 +2,15 @@
 
 use std::sync::Arc;
 
-use portolan_config::{ConfigError, ConfigWarning, SourcePosition};
+use portolan_config::ConfigError;
+use portolan_config::ConfigWarning;
+use portolan_config::SourcePosition;
 use portolan_files::zones;
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::json;
 
-use crate::load::{LoadError, redact};
+use crate::load::LoadError;
+use crate::load::redact;
 
 /// An error or a warning that `portolan check` reports.
 #[derive(Debug)]

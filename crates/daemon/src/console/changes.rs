@@ -1,10 +1,13 @@
 //! The API's list of recently added and removed names.
 
-use portolan_console::{ListPage, NameChangeItem};
+use portolan_console::ListPage;
+use portolan_console::NameChangeItem;
 
+use super::Console;
+use super::format_timestamp;
 use super::owner::owner;
+use super::parameters;
 use super::parameters::ParameterError;
-use super::{Console, format_timestamp, parameters};
 use crate::change_log::ChangeLogEntry;
 
 impl Console {

@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_telemetry::admin::{AdminRequest, AdminResponse, StreamEvent};
+use portolan_telemetry::admin::AdminRequest;
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::StreamEvent;
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
+use super::Console;
 use super::changes::change_item;
+use super::parameters;
 use super::parameters::ParameterError;
 use super::routes::json;
-use super::{Console, parameters};
 
 /// The interval between `status` events.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,15 +1,25 @@
 //! The `explain` endpoint, which reports how a query is answered and why.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
+use std::net::Ipv4Addr;
 
-use portolan_console::{ExplainedQuery, Explanation, diagnose};
+use portolan_console::ExplainedQuery;
+use portolan_console::Explanation;
+use portolan_console::diagnose;
 use portolan_proto::Rtype;
-use portolan_server::{ListenAddr, QueryTrace, TraceRequest, TraceResult};
+use portolan_server::ListenAddr;
+use portolan_server::QueryTrace;
+use portolan_server::TraceRequest;
+use portolan_server::TraceResult;
 use portolan_telemetry::admin::AdminRequest;
 
+use super::Console;
 use super::facts::CollectedFacts;
-use super::parameters::{ExplainParams, ParameterError};
-use super::{Console, parameters, problems, steps};
+use super::parameters;
+use super::parameters::ExplainParams;
+use super::parameters::ParameterError;
+use super::problems;
+use super::steps;
 
 /// The client address assumed for requests over the local socket.
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

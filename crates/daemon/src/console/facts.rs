@@ -3,24 +3,50 @@
 
 use std::sync::Arc;
 
-use portolan_console::{
-    CacheEntryFacts, ClientResult, ConfigRef, FormerOwner, LocalData, NearMiss, NearMissReason,
-    PublishState, QueryFacts, RecordOwner, SecondaryCause, UpstreamFacts, ZoneFacts,
-};
-use portolan_docker::{ContainerMatch, MatchReason};
-use portolan_proto::{Name, Rtype};
-use portolan_server::{Fallthrough, LocalTraceResult, QueryTrace, TraceRequest, TraceResult};
-use portolan_table::{LayerId, RecordSource, RowExplanation, RowListing, TableStats};
+use portolan_console::CacheEntryFacts;
+use portolan_console::ClientResult;
+use portolan_console::ConfigRef;
+use portolan_console::FormerOwner;
+use portolan_console::LocalData;
+use portolan_console::NearMiss;
+use portolan_console::NearMissReason;
+use portolan_console::PublishState;
+use portolan_console::QueryFacts;
+use portolan_console::RecordOwner;
+use portolan_console::SecondaryCause;
+use portolan_console::UpstreamFacts;
+use portolan_console::ZoneFacts;
+use portolan_docker::ContainerMatch;
+use portolan_docker::MatchReason;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_server::Fallthrough;
+use portolan_server::LocalTraceResult;
+use portolan_server::QueryTrace;
+use portolan_server::TraceRequest;
+use portolan_server::TraceResult;
+use portolan_table::LayerId;
+use portolan_table::RecordSource;
+use portolan_table::RowExplanation;
+use portolan_table::RowListing;
+use portolan_table::TableStats;
 
+use super::ConsoleState;
+use super::display_name;
+use super::elapsed_since;
+use super::kubernetes;
 use super::matches::SourceMatches;
 use super::members::is_member_unreachable;
 use super::owner::owner;
 use super::records::type_and_value;
-use super::rows::{AttributedRow, attributed};
+use super::rows::AttributedRow;
+use super::rows::attributed;
 use super::search::similar_names;
+use super::split;
 use super::upstreams::failure;
-use super::{ConsoleState, display_name, elapsed_since, kubernetes, split, zones};
-use crate::active_config::{ActiveBlock, ConfigLayout};
+use super::zones;
+use crate::active_config::ActiveBlock;
+use crate::active_config::ConfigLayout;
 
 /// The data collected to explain one query.
 pub(super) struct CollectedFacts {

@@ -1,15 +1,20 @@
 //! The server's status summary and its statistics.
 
 use portolan_cluster::MemberStatus;
-use portolan_console::{ServerStatus, StatusOverview};
+use portolan_console::ServerStatus;
+use portolan_console::StatusOverview;
 use portolan_forward::UpstreamStatus;
-use portolan_table::{NameCounts, SourceGroup};
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
 use portolan_telemetry::readiness::ReadinessStatus as Readiness;
 
+use super::Console;
+use super::elapsed_since;
+use super::format_timestamp;
+use super::problems;
 use super::series::series;
 use super::traffic::TrafficHistory;
 use super::upstreams::upstreams;
-use super::{Console, elapsed_since, format_timestamp, problems};
 use crate::version;
 
 impl Console {

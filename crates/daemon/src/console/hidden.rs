@@ -1,12 +1,18 @@
 //! Determines why a record is not served, using the same routing and stages that serve queries.
 
 use portolan_console::ZoneState;
-use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
-use portolan_table::{HiddenReason, RowExplanation, TableSnapshot};
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use portolan_table::HiddenReason;
+use portolan_table::RowExplanation;
+use portolan_table::TableSnapshot;
 use portolan_zone::Zone;
 
 use super::zones::state_at;
-use crate::active_config::{ActiveBlock, ConfigLayout};
+use crate::active_config::ActiveBlock;
+use crate::active_config::ConfigLayout;
 use crate::active_zones::ActiveZone;
 
 pub(super) const NOT_ASKED: &str = "not_asked";

@@ -2,18 +2,25 @@
 
 use std::sync::Arc;
 
-use portolan_console::{
-    ClientResult, KubernetesFailure, LocalData, NearMiss, NearMissReason, QueryFacts, SourceItem,
-};
-use portolan_kubernetes::{
-    KubernetesConfig, KubernetesHandle, KubernetesSourceError, OmissionReason,
-};
+use portolan_console::ClientResult;
+use portolan_console::KubernetesFailure;
+use portolan_console::LocalData;
+use portolan_console::NearMiss;
+use portolan_console::NearMissReason;
+use portolan_console::QueryFacts;
+use portolan_console::SourceItem;
+use portolan_kubernetes::KubernetesConfig;
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::KubernetesSourceError;
+use portolan_kubernetes::OmissionReason;
 use portolan_proto::Rcode;
 use portolan_server::QueryTrace;
-use portolan_table::{NameCounts, SourceGroup};
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
 
 use super::owner::owner;
-use crate::active_config::{ActiveBlock, ConfigLayout};
+use crate::active_config::ActiveBlock;
+use crate::active_config::ConfigLayout;
 
 /// Adds facts about the Kubernetes objects that match the queried name but produce no record for
 /// it.

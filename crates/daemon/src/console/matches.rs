@@ -4,17 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_console::RecordOwner;
-use portolan_docker::{ContainerMatch, MatchReason};
+use portolan_docker::ContainerMatch;
+use portolan_docker::MatchReason;
 use portolan_files::HostsConfig;
-use portolan_files::hosts::{HostsLineMatch, lines_with};
+use portolan_files::hosts::HostsLineMatch;
+use portolan_files::hosts::lines_with;
 use portolan_files::traefik::router_with;
 use portolan_proto::Name;
-use portolan_table::{LayerId, RecordSource, RowExplanation};
+use portolan_table::LayerId;
+use portolan_table::RecordSource;
+use portolan_table::RowExplanation;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::rows::AttributedRow;
-use crate::active_config::{ActiveBlock, ConfigLayout};
+use crate::active_config::ActiveBlock;
+use crate::active_config::ConfigLayout;
 use crate::source::SourceInspector;
 
 /// The containers, hosts file lines and Traefik routers that mention a name.

@@ -4,10 +4,14 @@ use std::time::SystemTime;
 
 use portolan_cluster::MemberStatus;
 use portolan_console::ListPage;
-use portolan_table::{MAX_NAME_CHANGES, RecordSource};
+use portolan_table::MAX_NAME_CHANGES;
+use portolan_table::RecordSource;
 
+use super::Console;
+use super::ConsoleState;
+use super::is_forward_name;
+use super::parameters;
 use super::parameters::ParameterError;
-use super::{Console, ConsoleState, is_forward_name, parameters};
 use crate::change_log::ChangeLogEntry;
 
 impl Console {

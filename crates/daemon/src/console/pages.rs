@@ -2,20 +2,34 @@
 
 use std::collections::BTreeMap;
 
-use portolan_console::{
-    ChangeLine, ChartMarker, HomePageData, MAX_CHANGES, RecordOwner, UpstreamLine, age, count,
-    explain_page, home_page, records_page,
-};
+use portolan_console::ChangeLine;
+use portolan_console::ChartMarker;
+use portolan_console::HomePageData;
+use portolan_console::MAX_CHANGES;
+use portolan_console::RecordOwner;
+use portolan_console::UpstreamLine;
+use portolan_console::age;
+use portolan_console::count;
+use portolan_console::explain_page;
+use portolan_console::home_page;
+use portolan_console::records_page;
 use portolan_forward::UpstreamStatus;
-use portolan_table::{NameCounts, SourceGroup};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
+use portolan_telemetry::admin::AdminRequest;
+use portolan_telemetry::admin::AdminResponse;
 
+use super::Console;
+use super::display_name;
+use super::elapsed_since;
+use super::is_forward_name;
 use super::members::is_member_unreachable;
 use super::owner::owner;
+use super::parameters;
 use super::parameters::ParameterError;
 use super::traffic::CHART_SPAN;
 use super::upstreams::describe_state;
-use super::{Console, display_name, elapsed_since, is_forward_name, parameters, zones};
+use super::zones;
 
 /// The maximum number of changes marked on the chart.
 const MAX_MARKERS: usize = 64;

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_console::{PageRequest, RecordFilter};
-use portolan_proto::{Name, Rtype};
+use portolan_console::PageRequest;
+use portolan_console::RecordFilter;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
 
 use crate::url::unescaped;
 

@@ -1,13 +1,19 @@
 //! Pools and health checks in the API.
 
-use portolan_console::{Explanation, ListPage, PoolHostItem, PoolItem, PoolTargetItem};
+use portolan_console::Explanation;
+use portolan_console::ListPage;
+use portolan_console::PoolHostItem;
+use portolan_console::PoolItem;
+use portolan_console::PoolTargetItem;
 use portolan_docker::FailingCheck;
 use portolan_pool::PoolStatus;
-use portolan_table::{HiddenReason, RecordSource};
+use portolan_table::HiddenReason;
+use portolan_table::RecordSource;
 
+use super::Console;
 use super::facts::CollectedFacts;
+use super::parameters;
 use super::parameters::ParameterError;
-use super::{Console, parameters};
 use crate::active_config::ConfigLayout;
 
 impl Console {

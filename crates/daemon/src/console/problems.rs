@@ -1,7 +1,9 @@
 //! Reads the problem registry for `status` and `explain`.
 
-use portolan_console::{ExplanationStep, ProblemItem};
-use portolan_problems::{ActiveProblem, Severity};
+use portolan_console::ExplanationStep;
+use portolan_console::ProblemItem;
+use portolan_problems::ActiveProblem;
+use portolan_problems::Severity;
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
 
@@ -72,7 +74,8 @@ fn to_api_problem(ActiveProblem { problem, since }: ActiveProblem) -> ProblemIte
 
 #[cfg(test)]
 mod tests {
-    use portolan_problems::{Problem, ProblemKind};
+    use portolan_problems::Problem;
+    use portolan_problems::ProblemKind;
 
     use super::*;
 

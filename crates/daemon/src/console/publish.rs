@@ -1,11 +1,14 @@
 //! Publishers in the API.
 
-use portolan_console::{ListPage, PublicationItem};
+use portolan_console::ListPage;
+use portolan_console::PublicationItem;
 use portolan_proto::Name;
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::json;
 
+use super::Console;
+use super::parameters;
 use super::parameters::ParameterError;
-use super::{Console, parameters};
 use crate::publish::ZoneReport;
 
 impl Console {

@@ -1,18 +1,28 @@
 //! The paginated list of all records from all sources.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
+use std::time::UNIX_EPOCH;
 
-use portolan_console::{ListPage, RecordFilter, RecordItem, RecordOwner, RecordPageBuilder};
-use portolan_proto::{Name, Rdata};
-use portolan_table::{RowExplanation, RowListing, TableSnapshot};
-use portolan_telemetry::admin::{AdminRequest, AdminResponse};
+use portolan_console::ListPage;
+use portolan_console::RecordFilter;
+use portolan_console::RecordItem;
+use portolan_console::RecordOwner;
+use portolan_console::RecordPageBuilder;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_table::RowExplanation;
+use portolan_table::RowListing;
+use portolan_table::TableSnapshot;
+use portolan_telemetry::admin::AdminRequest;
+use portolan_telemetry::admin::AdminResponse;
 
+use super::Console;
 use super::hidden::RowsOfName;
 use super::owner::owner;
+use super::parameters;
 use super::routes::json;
 use super::search::RowMatcher;
 use super::zone_records::ZoneRecords;
-use super::{Console, parameters};
 use crate::active_config::ConfigLayout;
 
 impl Console {

@@ -3,14 +3,23 @@
 use std::future::ready;
 use std::pin::Pin;
 
-use portolan_console::{HEALTHY_ICON, OPENAPI, SCRIPT, STYLE, UNHEALTHY_ICON};
-use portolan_telemetry::admin::{
-    AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
-};
+use portolan_console::HEALTHY_ICON;
+use portolan_console::OPENAPI;
+use portolan_console::SCRIPT;
+use portolan_console::STYLE;
+use portolan_console::UNHEALTHY_ICON;
+use portolan_telemetry::admin::AdminRequest;
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
 use serde::Serialize;
 
+use super::Console;
+use super::parameters;
 use super::parameters::ParameterError;
-use super::{Console, parameters};
 
 /// A boxed future that produces an HTTP response.
 type ResponseFuture = Pin<Box<dyn Future<Output = AdminResponse> + Send>>;

@@ -3,9 +3,13 @@
 
 use std::fmt::Write as _;
 
-use portolan_console::{RecordFilter, SimilarNames};
-use portolan_proto::{Name, Rdata};
-use portolan_table::{NameRows, RowListing, is_reverse};
+use portolan_console::RecordFilter;
+use portolan_console::SimilarNames;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_table::NameRows;
+use portolan_table::RowListing;
+use portolan_table::is_reverse;
 
 use super::display_name;
 use super::owner::owner;

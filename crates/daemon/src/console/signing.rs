@@ -1,6 +1,7 @@
 //! The signing state of zones, for the console.
 
-use portolan_console::{SigningError, SigningFacts};
+use portolan_console::SigningError;
+use portolan_console::SigningFacts;
 use portolan_proto::Rtype;
 use portolan_zone::dnssec::SignError;
 

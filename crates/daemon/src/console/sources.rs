@@ -4,11 +4,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_console::{ListPage, SourceItem};
-use portolan_table::{NameCounts, SourceGroup};
+use portolan_console::ListPage;
+use portolan_console::SourceItem;
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
 
+use super::Console;
+use super::format_timestamp;
+use super::kubernetes;
+use super::parameters;
 use super::parameters::ParameterError;
-use super::{Console, format_timestamp, kubernetes, parameters, zones};
+use super::zones;
 
 /// The kind and name that identify a source.
 type SourceKey = (&'static str, Arc<str>);

@@ -2,9 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use portolan_console::{BypassedLocalName, HiddenTypes};
-use portolan_proto::{Name, Rcode, Rtype};
-use portolan_server::{AnswerRecord, Fallthrough, QueryTrace, Server, TraceRequest};
+use portolan_console::BypassedLocalName;
+use portolan_console::HiddenTypes;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_proto::Rtype;
+use portolan_server::AnswerRecord;
+use portolan_server::Fallthrough;
+use portolan_server::QueryTrace;
+use portolan_server::Server;
+use portolan_server::TraceRequest;
 use portolan_table::MAX_CHAIN;
 
 use super::display_name;

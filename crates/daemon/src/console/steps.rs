@@ -1,13 +1,17 @@
 //! Summarizes what each directive of the server block does with a query.
 
-use portolan_console::{ExplanationStep, RecordItem};
+use portolan_console::ExplanationStep;
+use portolan_console::RecordItem;
 use portolan_forward::UpstreamStatus;
 use portolan_proto::Rtype;
-use portolan_server::{QueryTrace, StepOutcome};
-use portolan_table::{LayerId, RecordSource};
+use portolan_server::QueryTrace;
+use portolan_server::StepOutcome;
+use portolan_table::LayerId;
+use portolan_table::RecordSource;
 
 use super::facts::CollectedFacts;
-use super::records::{api_row, type_and_value};
+use super::records::api_row;
+use super::records::type_and_value;
 use super::rows::AttributedRow;
 use super::upstreams::describe_state;
 use crate::active_config::ActiveBlock;

@@ -2,7 +2,8 @@
 //! page.
 
 use portolan_console::ListPage;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde::Serialize;
 
 use super::Console;
 

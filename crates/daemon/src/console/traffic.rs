@@ -1,13 +1,20 @@
 //! Query statistics for the last ten minutes.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
 use std::time::Duration;
 
-use portolan_console::{CHART_POINTS, ChartSample, ServerStatus};
+use portolan_console::CHART_POINTS;
+use portolan_console::ChartSample;
+use portolan_console::ServerStatus;
 use portolan_problems::ProblemReporter;
-use portolan_server::{Families, QueryTotals};
-use tokio::time::{Instant, MissedTickBehavior};
+use portolan_server::Families;
+use portolan_server::QueryTotals;
+use tokio::time::Instant;
+use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use crate::failures;

@@ -1,10 +1,12 @@
 //! The API's list of upstreams and their health.
 
-use portolan_console::{ListPage, UpstreamItem};
+use portolan_console::ListPage;
+use portolan_console::UpstreamItem;
 use portolan_forward::UpstreamStatus;
 
+use super::Console;
+use super::parameters;
 use super::parameters::ParameterError;
-use super::{Console, parameters};
 use crate::active_config::ConfigLayout;
 
 impl Console {

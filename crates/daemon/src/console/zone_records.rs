@@ -1,16 +1,26 @@
 //! Adds the zones' own records to the list of all records.
 
 use std::cell::LazyCell;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::DefaultHasher;
+use std::hash::Hash as _;
+use std::hash::Hasher as _;
 use std::sync::Arc;
 
-use portolan_console::{RecordFilter, RecordItem, RecordOwner, RecordPageBuilder};
-use portolan_proto::{Name, RrsetRef, Rtype};
+use portolan_console::RecordFilter;
+use portolan_console::RecordItem;
+use portolan_console::RecordOwner;
+use portolan_console::RecordPageBuilder;
+use portolan_proto::Name;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
 use portolan_table::is_reverse;
-use portolan_zone::{Zone, value_text};
+use portolan_zone::Zone;
+use portolan_zone::value_text;
 
-use super::hidden::{self, EARLIER_STAGE};
-use crate::active_config::{ActiveBlock, ConfigLayout};
+use super::hidden::EARLIER_STAGE;
+use super::hidden::{self};
+use crate::active_config::ActiveBlock;
+use crate::active_config::ConfigLayout;
 
 /// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears
 /// once.

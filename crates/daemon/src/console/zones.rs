@@ -1,13 +1,21 @@
 //! Facts about the served zones and how they treat a name.
 
-use portolan_console::{ConfigRef, DeeperName, SourceItem, ZoneFacts, ZoneState};
-use portolan_proto::{Name, Rtype};
-use portolan_server::{QueryTrace, StepOutcome};
+use portolan_console::ConfigRef;
+use portolan_console::DeeperName;
+use portolan_console::SourceItem;
+use portolan_console::ZoneFacts;
+use portolan_console::ZoneState;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_server::QueryTrace;
+use portolan_server::StepOutcome;
 use portolan_zone::Unavailable;
 
 use super::display_name;
-use crate::active_config::{ActiveBlock, ConfigLayout};
-use crate::active_zones::{ActiveZone, has_zones};
+use crate::active_config::ActiveBlock;
+use crate::active_config::ConfigLayout;
+use crate::active_zones::ActiveZone;
+use crate::active_zones::has_zones;
 
 /// Returns the facts of all zones. A zone served by several blocks is listed once for each.
 pub(super) fn all(layout: &ConfigLayout) -> Vec<ZoneFacts> {

@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_files::zones::ZoneFileFinding;
+use portolan_zone::Zone;
+use portolan_zone::disk;
 use portolan_zone::dnssec::entry_keys;
-use portolan_zone::{Zone, disk};
 
 use super::clock::now;
-use super::keys::{KeyError, KeyFiles, error_at};
+use super::keys::KeyError;
+use super::keys::KeyFiles;
+use super::keys::error_at;
 
 /// The error text for a zone that cannot be signed because it already contains signatures or NSEC3
 /// parameters.

@@ -1,6 +1,7 @@
 //! The wall clock in the form that DNSSEC keys and signatures use: seconds since 1970.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
+use std::time::UNIX_EPOCH;
 
 use crate::version::BUILD_TIME;
 

@@ -3,14 +3,20 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use portolan_config::{Dnssec, DnssecKey, Located};
+use portolan_config::Dnssec;
+use portolan_config::DnssecKey;
+use portolan_config::Located;
 use portolan_proto::Name;
+use portolan_zone::ParseError;
+use portolan_zone::ParseErrorKind;
+use portolan_zone::disk;
 use portolan_zone::dnssec::ZoneKey;
-use portolan_zone::{ParseError, ParseErrorKind, disk};
-use tracing::{info, warn};
+use tracing::info;
+use tracing::warn;
 
 /// A DNSSEC key and the state of the files that it was read from.
 #[derive(Clone, Debug)]

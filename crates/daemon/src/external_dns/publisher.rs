@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 use anyhow::ensure;
 use portolan_config::PublishProvider;
-use sha2::{Digest as _, Sha256};
+use sha2::Digest as _;
+use sha2::Sha256;
 
 use super::draft::CorefileDraft;
 use super::flags::ExternalDnsFlags;

@@ -1,28 +1,46 @@
 //! Builds a generation from a configuration.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{Scheme, ServerBlock, ValidatedConfig};
-use portolan_forward::{PreviousStanzas, Resolver};
+use portolan_config::Scheme;
+use portolan_config::ServerBlock;
+use portolan_config::ValidatedConfig;
+use portolan_forward::PreviousStanzas;
+use portolan_forward::Resolver;
 use portolan_proto::Name;
-use portolan_server::{BlockComponents, BlockHooks, ListenAddr, ListenerRouting, RuntimeBlock};
-use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
+use portolan_server::BlockComponents;
+use portolan_server::BlockHooks;
+use portolan_server::ListenAddr;
+use portolan_server::ListenerRouting;
+use portolan_server::RuntimeBlock;
+use portolan_telemetry::admin::AdminEndpoint;
+use portolan_telemetry::admin::EndpointKind;
 use portolan_telemetry::errors::ErrorReporter;
 use portolan_telemetry::readiness::ReadinessMode;
 use portolan_tsig::TsigKeyring;
 
 use super::listeners::ListenerSetup;
 use super::local::BlockSources;
-use super::next::{PendingGeneration, RetainedState};
+use super::next::PendingGeneration;
+use super::next::RetainedState;
 use super::upstreams;
 use crate::active_config::ActiveBlock;
-use crate::hooks::{ErrorHook, QueryLogs};
+use crate::addresses;
+use crate::clusters;
+use crate::hooks;
+use crate::hooks::ErrorHook;
+use crate::hooks::QueryLogs;
 use crate::location::ConfigLocation;
-use crate::pipeline::{BlockPipeline, LocalNames, ZoneContext};
+use crate::pipeline;
+use crate::pipeline::BlockPipeline;
+use crate::pipeline::LocalNames;
+use crate::pipeline::ZoneContext;
+use crate::publish;
 use crate::services::SharedServices;
-use crate::{addresses, clusters, hooks, pipeline, publish, translate};
+use crate::translate;
 
 /// The builder of a new generation.
 pub(super) struct GenerationBuilder<'a> {

@@ -1,21 +1,33 @@
 //! Builds the listener settings of a configuration. If several blocks share a listener, the first
 //! block with a given directive sets it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_config::{self as config, Located, ServerBlock, ValidatedConfig};
-use portolan_forward::{AllowedClients, HostInterfaceAddress};
+use portolan_config::Located;
+use portolan_config::ServerBlock;
+use portolan_config::ValidatedConfig;
+use portolan_config::{self as config};
+use portolan_forward::AllowedClients;
+use portolan_forward::HostInterfaceAddress;
 use portolan_proto::Name;
-use portolan_server::{
-    DiscoveryStage, ListenAddr, ListenScheme, ListenerRouting, ListenerSettings, ProxyPolicy,
-    SocketOptions, Stage, TrustedProxies,
-};
+use portolan_server::DiscoveryStage;
+use portolan_server::ListenAddr;
+use portolan_server::ListenScheme;
+use portolan_server::ListenerRouting;
+use portolan_server::ListenerSettings;
+use portolan_server::ProxyPolicy;
+use portolan_server::SocketOptions;
+use portolan_server::Stage;
+use portolan_server::TrustedProxies;
 
+use crate::addresses;
 use crate::location::ConfigLocation;
 use crate::services::SharedServices;
-use crate::{addresses, tls, translate};
+use crate::tls;
+use crate::translate;
 
 /// The settings of all listeners of a configuration.
 #[derive(Default)]

@@ -4,10 +4,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_config::{Rrl, ServerBlock};
+use portolan_config::Rrl;
+use portolan_config::ServerBlock;
 use portolan_forward::AllowedClients;
 use portolan_proto::Name;
-use portolan_server::{RateLimiter, RateLimits};
+use portolan_server::RateLimiter;
+use portolan_server::RateLimits;
 
 use crate::services::SharedServices;
 

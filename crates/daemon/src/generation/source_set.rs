@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use portolan_table::LayerId;
 
-use crate::source::{RunningSource, SourceIdentity};
+use crate::source::RunningSource;
+use crate::source::SourceIdentity;
 
 /// Sources in the order in which they were added, indexed by identity and by layer.
 #[derive(Default)]

@@ -3,7 +3,9 @@
 //! A misplaced secret can be a valid path or name. Then the configuration loads, and the log and
 //! the problems would quote it later.
 
-use std::sync::{LazyLock, PoisonError, RwLock};
+use std::sync::LazyLock;
+use std::sync::PoisonError;
+use std::sync::RwLock;
 
 use portolan_config::Secrets;
 

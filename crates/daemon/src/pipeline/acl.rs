@@ -4,7 +4,12 @@ use std::sync::Arc;
 
 use portolan_config as config;
 use portolan_config::ServerBlock;
-use portolan_server::{Acl, AclAction, AclPolicy, AclRule, Families, QueryFilter};
+use portolan_server::Acl;
+use portolan_server::AclAction;
+use portolan_server::AclPolicy;
+use portolan_server::AclRule;
+use portolan_server::Families;
+use portolan_server::QueryFilter;
 
 /// Returns a factory for the block's ACL filter, given the listener label for its metrics. Returns
 /// `None` if the block has no `acl`.

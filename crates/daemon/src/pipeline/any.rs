@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{MinimalAnyStage, Stage};
+use portolan_server::MinimalAnyStage;
+use portolan_server::Stage;
 
 /// Returns the `any` stage if the block contains the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{BufsizeFilter, QueryFilter};
+use portolan_server::BufsizeFilter;
+use portolan_server::QueryFilter;
 
 /// Returns the `bufsize` query filter if the block contains the directive.
 pub(super) fn query_filter(block: &ServerBlock) -> Option<Arc<dyn QueryFilter>> {

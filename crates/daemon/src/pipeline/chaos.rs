@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{ChaosStage, Stage};
+use portolan_server::ChaosStage;
+use portolan_server::Stage;
 
 use crate::translate;
 use crate::version::VERSION;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Dns64Filter, Families, ResponseFilter};
+use portolan_server::Dns64Filter;
+use portolan_server::Families;
+use portolan_server::ResponseFilter;
 
 /// Returns a factory for the block's DNS64 filter, given the listener label for its metrics.
 /// Returns `None` if the block has no `dns64`.

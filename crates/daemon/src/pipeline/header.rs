@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use portolan_config::{HeaderBits, ServerBlock};
-use portolan_server::{HeaderFlagsFilter, QueryFilter, ResponseFilter};
+use portolan_config::HeaderBits;
+use portolan_config::ServerBlock;
+use portolan_server::HeaderFlagsFilter;
+use portolan_server::QueryFilter;
+use portolan_server::ResponseFilter;
 
 /// Returns the filter that changes the flags of queries, if the block configures any.
 pub(super) fn query_filter(block: &ServerBlock) -> Option<Arc<dyn QueryFilter>> {

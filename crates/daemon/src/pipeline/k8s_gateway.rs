@@ -5,10 +5,22 @@ use std::fmt;
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_kubernetes::{KubernetesHandle, PLUGIN};
-use portolan_proto::{DecodedReply, Ede, Name, Qname, Rcode, Rtype, Section};
-use portolan_server::{DnsRequest, Stage, StageResult, StartupProgress};
-use portolan_table::{LayerId, LayerLookup, RecordTable};
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::PLUGIN;
+use portolan_proto::DecodedReply;
+use portolan_proto::Ede;
+use portolan_proto::Name;
+use portolan_proto::Qname;
+use portolan_proto::Rcode;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_server::DnsRequest;
+use portolan_server::Stage;
+use portolan_server::StageResult;
+use portolan_server::StartupProgress;
+use portolan_table::LayerId;
+use portolan_table::LayerLookup;
+use portolan_table::RecordTable;
 
 use super::zones::LocalNames;
 

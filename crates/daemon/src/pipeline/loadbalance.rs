@@ -9,8 +9,12 @@ use arc_swap::ArcSwap;
 use portolan_config as config;
 use portolan_config::ServerBlock;
 use portolan_files::WriteWatch;
-use portolan_problems::{Problem, ProblemKind, ProblemReporter};
-use portolan_server::{AddressWeights, LoadBalanceFilter, ResponseFilter};
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_problems::ProblemReporter;
+use portolan_server::AddressWeights;
+use portolan_server::LoadBalanceFilter;
+use portolan_server::ResponseFilter;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{LocalhostStage, Stage};
+use portolan_server::LocalhostStage;
+use portolan_server::Stage;
 
 /// Returns the `local` stage if the block contains the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {

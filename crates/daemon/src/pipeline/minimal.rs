@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{MinimalResponseFilter, ResponseFilter};
+use portolan_server::MinimalResponseFilter;
+use portolan_server::ResponseFilter;
 
 /// Returns the `minimal` response filter if the block contains the directive.
 pub(super) fn response_filter(block: &ServerBlock) -> Option<Arc<dyn ResponseFilter>> {

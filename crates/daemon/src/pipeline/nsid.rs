@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{NsidFilter, ResponseFilter};
+use portolan_server::NsidFilter;
+use portolan_server::ResponseFilter;
 
 use crate::translate;
 

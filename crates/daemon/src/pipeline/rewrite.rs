@@ -4,10 +4,18 @@ use std::sync::Arc;
 
 use portolan_config as config;
 use portolan_config::ServerBlock;
-use portolan_server::{
-    AliasRewrite, NameMatch, NameRewrite, NameSubstitution, OptionAction, OptionData,
-    OptionRewrite, QueryFilter, RewriteFilter, RewriteRule, RewriteStep, TtlRange,
-};
+use portolan_server::AliasRewrite;
+use portolan_server::NameMatch;
+use portolan_server::NameRewrite;
+use portolan_server::NameSubstitution;
+use portolan_server::OptionAction;
+use portolan_server::OptionData;
+use portolan_server::OptionRewrite;
+use portolan_server::QueryFilter;
+use portolan_server::RewriteFilter;
+use portolan_server::RewriteRule;
+use portolan_server::RewriteStep;
+use portolan_server::TtlRange;
 use regex::Regex;
 
 /// Returns the filter that applies a block's `rewrite` rules in order, or `None` if there are none.

@@ -6,7 +6,8 @@ use portolan_config as config;
 use portolan_config::ServerBlock;
 use portolan_gotemplate::Template;
 use portolan_proto::Ede;
-use portolan_server::{Stage, TemplateStage};
+use portolan_server::Stage;
+use portolan_server::TemplateStage;
 use regex::Regex;
 
 use crate::translate;

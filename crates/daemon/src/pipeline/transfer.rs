@@ -2,19 +2,30 @@
 //! notified of changes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+use std::sync::Weak;
 
 use arc_swap::ArcSwap;
 use ipnet::IpNet;
 use portolan_config as config;
-use portolan_config::{ServerBlock, TransferClients};
-use portolan_server::{TransferClient, TransferHandler, TransferLimiter, TransferRule};
-use portolan_transfer::{
-    ExpiryMetrics, NotifyTarget, SecondaryShared, SecondaryZoneSet, ZoneNotifier,
-};
+use portolan_config::ServerBlock;
+use portolan_config::TransferClients;
+use portolan_server::TransferClient;
+use portolan_server::TransferHandler;
+use portolan_server::TransferLimiter;
+use portolan_server::TransferRule;
+use portolan_transfer::ExpiryMetrics;
+use portolan_transfer::NotifyTarget;
+use portolan_transfer::SecondaryShared;
+use portolan_transfer::SecondaryZoneSet;
+use portolan_transfer::ZoneNotifier;
 use portolan_tsig::TsigKeyring;
 use portolan_zone::JournalSet;
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::IntCounterVec;
+use prometheus::Opts;
+use prometheus::Registry;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use portolan_config::{ServerBlock, TsigRequirement, ValidatedConfig};
+use portolan_config::ServerBlock;
+use portolan_config::TsigRequirement;
+use portolan_config::ValidatedConfig;
 use portolan_server::TsigPolicy;
 use portolan_tsig::TsigKeyring;
 

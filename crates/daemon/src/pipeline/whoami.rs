@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_server::{Stage, WhoamiStage};
+use portolan_server::Stage;
+use portolan_server::WhoamiStage;
 
 /// Returns the `whoami` stage if the block contains the directive.
 pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {

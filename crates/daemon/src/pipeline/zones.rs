@@ -26,9 +26,13 @@ use portolan_cluster::ZoneVersionExchange;
 use portolan_config::ServerBlock;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_proto::Name;
-use portolan_server::{
-    Fallthrough, LocalLayer, NotifyHandler, ServedZones, Stage, StartupProgress, ZoneStage,
-};
+use portolan_server::Fallthrough;
+use portolan_server::LocalLayer;
+use portolan_server::NotifyHandler;
+use portolan_server::ServedZones;
+use portolan_server::Stage;
+use portolan_server::StartupProgress;
+use portolan_server::ZoneStage;
 use portolan_table::RecordTable;
 use portolan_transfer::SecondaryShared;
 use portolan_tsig::TsigKeyring;
@@ -40,19 +44,18 @@ use tokio_util::task::TaskTracker;
 
 use self::assembly::ZoneAssembler;
 use self::files::ZoneFileTasks;
+pub(crate) use self::files::check;
 use self::metrics::ZoneMetrics;
 use self::names::LocalNameTracker;
+pub(super) use self::names::rebase;
 use self::secondary::SecondaryTasks;
 use self::secondary_serials::BlockSecondaries;
 use self::serials::SerialRegistry;
 use self::signing::SigningServices;
+pub(super) use self::synthesized::aliases;
 use crate::active_zones::ActiveZones;
 use crate::builder::BuilderHandle;
 use crate::readiness::ReadinessGate;
-
-pub(crate) use self::files::check;
-pub(super) use self::names::rebase;
-pub(super) use self::synthesized::aliases;
 
 /// The services that load zones and keep them up to date, shared across reloads.
 pub(crate) struct ZoneServices {

@@ -3,7 +3,11 @@
 use std::ffi::CString;
 
 use anyhow::Context as _;
-use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
+use nix::unistd::Gid;
+use nix::unistd::Group;
+use nix::unistd::Uid;
+use nix::unistd::User;
+use nix::unistd::getgrouplist;
 
 /// A system user with its primary and supplementary groups.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,17 +7,25 @@ use std::task::Poll;
 use std::time::Duration;
 
 use portolan_config::ServerBlock;
-use portolan_feed::{DesiredBySource, DesiredRecord, FeedSubscription, Precedence};
+use portolan_feed::DesiredBySource;
+use portolan_feed::DesiredRecord;
+use portolan_feed::FeedSubscription;
+use portolan_feed::Precedence;
 use portolan_problems::ProblemReporter;
-use portolan_proto::{Name, Rtype};
-use portolan_publish::{SOURCE_GRACE, names_not_gathered};
-use portolan_table::{RecordRow, RecordSource as Origin};
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_publish::SOURCE_GRACE;
+use portolan_publish::names_not_gathered;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource as Origin;
 use portolan_target::AddressTarget;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::source::{PublishInput, RunningSource};
+use crate::source::PublishInput;
+use crate::source::RunningSource;
 
 /// The task that merges the records of all of a block's sources into its desired state.
 pub(crate) struct DesiredCollector {

@@ -3,14 +3,22 @@
 use std::process::ExitCode;
 
 use anyhow::anyhow;
-use portolan_console::{ListPage, PublicationItem};
+use portolan_console::ListPage;
+use portolan_console::PublicationItem;
 use portolan_telemetry::admin::RouteMethod;
 
 use super::report::ZoneReport;
 use super::takeover::names_to_take_over;
-use crate::admin_client::{AdminTarget, send_request_with_fallback};
-use crate::cli::{PublishAction, PublishArgs, ServerArgs, ServerOptions};
-use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
+use crate::admin_client::AdminTarget;
+use crate::admin_client::send_request_with_fallback;
+use crate::cli::PublishAction;
+use crate::cli::PublishArgs;
+use crate::cli::ServerArgs;
+use crate::cli::ServerOptions;
+use crate::inspect::EXIT_DEGRADED;
+use crate::inspect::finish;
+use crate::inspect::parse_response;
+use crate::inspect::show;
 use crate::url::escaped;
 
 /// Runs `portolan publish` against a running server.

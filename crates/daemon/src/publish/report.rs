@@ -3,13 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use portolan_console::{PublicationItem, PublishFailure, PublishState, PublisherZoneStatus};
+use portolan_console::PublicationItem;
+use portolan_console::PublishFailure;
+use portolan_console::PublishState;
+use portolan_console::PublisherZoneStatus;
 use portolan_proto::Name;
+use portolan_publish::NameStatus;
+use portolan_publish::ReportKey;
+use portolan_publish::ZoneStatus;
 use portolan_publish::plan::NameState;
-use portolan_publish::{NameStatus, ReportKey, ZoneStatus};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde::Serialize;
 
-use super::{Publishers, RunningPublisher};
+use super::Publishers;
+use super::RunningPublisher;
 
 /// The state of one zone of a publisher, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]

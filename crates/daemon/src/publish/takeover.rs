@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_console::{PublicationItem, PublishState};
+use portolan_console::PublicationItem;
+use portolan_console::PublishState;
 use portolan_proto::Name;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
+use tokio::time::timeout_at;
 
-use super::{Publishers, RunningPublisher};
+use super::Publishers;
+use super::RunningPublisher;
 use crate::cli::PublishArgs;
 
 /// The time that a request waits for the publishers. The command waits longer for its response.

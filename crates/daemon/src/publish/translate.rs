@@ -4,22 +4,37 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{PublishAdopt, PublishNetwork, PublishOwnership, PublishProvider};
+use portolan_config::PublishAdopt;
+use portolan_config::PublishNetwork;
+use portolan_config::PublishOwnership;
+use portolan_config::PublishProvider;
 use portolan_proto::Name;
 use portolan_publish as publish;
 use portolan_publish::CycleTiming;
-use portolan_publish::ownership::{
-    AdoptionRule, ForeignPublisher, OwnershipAffixes, OwnershipKey, OwnershipNames,
-};
-use portolan_publish::plan::{
-    AddressFilter, AddressRange, DeletionLimit, DomainFilter, NameScope, OwnershipMode,
-    PlanSettings, SubstituteTarget, SyncPolicy,
-};
-use portolan_publish::rfc2136::{self, Rfc2136Provider};
-use portolan_publish::web::{
-    ApiClient, ApiEndpoint, ApiToken, CloudflareApi, GandiApi, HttpProvider, ProviderApi,
-    WebhookApi,
-};
+use portolan_publish::ownership::AdoptionRule;
+use portolan_publish::ownership::ForeignPublisher;
+use portolan_publish::ownership::OwnershipAffixes;
+use portolan_publish::ownership::OwnershipKey;
+use portolan_publish::ownership::OwnershipNames;
+use portolan_publish::plan::AddressFilter;
+use portolan_publish::plan::AddressRange;
+use portolan_publish::plan::DeletionLimit;
+use portolan_publish::plan::DomainFilter;
+use portolan_publish::plan::NameScope;
+use portolan_publish::plan::OwnershipMode;
+use portolan_publish::plan::PlanSettings;
+use portolan_publish::plan::SubstituteTarget;
+use portolan_publish::plan::SyncPolicy;
+use portolan_publish::rfc2136::Rfc2136Provider;
+use portolan_publish::rfc2136::{self};
+use portolan_publish::web::ApiClient;
+use portolan_publish::web::ApiEndpoint;
+use portolan_publish::web::ApiToken;
+use portolan_publish::web::CloudflareApi;
+use portolan_publish::web::GandiApi;
+use portolan_publish::web::HttpProvider;
+use portolan_publish::web::ProviderApi;
+use portolan_publish::web::WebhookApi;
 use portolan_transport::HostPort;
 use regex::Regex;
 use tokio_util::task::TaskTracker;

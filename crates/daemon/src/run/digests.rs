@@ -1,6 +1,8 @@
 //! The configuration digests that detect changes, and the reload metrics.
 
-use prometheus::{IntCounter, IntGaugeVec, Opts};
+use prometheus::IntCounter;
+use prometheus::IntGaugeVec;
+use prometheus::Opts;
 
 /// The digests of the configurations that have been tried, used to detect changes on disk.
 #[derive(Default)]

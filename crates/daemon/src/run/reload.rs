@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use portolan_config::LoadedConfig;
 
-use super::{Supervisor, problems};
+use super::Supervisor;
+use super::problems;
 use crate::load::LoadError;
 use crate::process::warn;
 

@@ -3,7 +3,9 @@
 use portolan_check::HealthProber;
 use portolan_feed::SourceFeed;
 use portolan_pool::PoolRegistry;
-use portolan_table::{LayerId, LayerOptions, WildcardDepth};
+use portolan_table::LayerId;
+use portolan_table::LayerOptions;
+use portolan_table::WildcardDepth;
 use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

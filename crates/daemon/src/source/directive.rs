@@ -4,9 +4,12 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use portolan_config::{ServerBlock, SourcePosition};
-use portolan_feed::{DesiredState, PublisherElection};
-use portolan_server::{LocalLayer, LookupLog};
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
+use portolan_feed::DesiredState;
+use portolan_feed::PublisherElection;
+use portolan_server::LocalLayer;
+use portolan_server::LookupLog;
 use portolan_table::LayerId;
 use tokio::sync::watch;
 

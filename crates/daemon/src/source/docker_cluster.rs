@@ -11,26 +11,36 @@ use std::sync::Arc;
 
 use portolan_cluster as cluster;
 use portolan_config as config;
-use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_config::Located;
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
 use portolan_docker as docker;
-use portolan_feed::{DesiredState, SourceFeed};
+use portolan_feed::DesiredState;
+use portolan_feed::SourceFeed;
 use portolan_proto::Name;
 use portolan_server::LocalLayer;
-use portolan_table::{LayerId, LayerOptions, WildcardDepth};
+use portolan_table::LayerId;
+use portolan_table::LayerOptions;
+use portolan_table::WildcardDepth;
 use prometheus::Registry;
 use tokio::sync::watch;
 
 use super::context::SourceContext;
-use super::directive::{
-    LoadProgress, SingleSourceDirective, SourceConfig, SourceHandles, StartFuture,
-};
-use super::host_ips::{AddressReporter, AddressRequester};
+use super::directive::LoadProgress;
+use super::directive::SingleSourceDirective;
+use super::directive::SourceConfig;
+use super::directive::SourceHandles;
+use super::directive::StartFuture;
+use super::host_ips::AddressReporter;
+use super::host_ips::AddressRequester;
 use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
 use super::layers::derived;
-use super::publish_input::{PublishInput, collecting_publishers};
+use super::publish_input::PublishInput;
+use super::publish_input::collecting_publishers;
+use crate::clusters;
 use crate::network::NetworkMonitor;
-use crate::{clusters, translate};
+use crate::translate;
 
 /// The factory for `docker-cluster` sources.
 pub(super) struct DockerClusterDirective {

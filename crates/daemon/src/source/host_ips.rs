@@ -6,10 +6,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_config as config;
-use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_problems::ProblemReporter;
 use tokio::sync::watch;
 
-use self::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
+use self::problems::LOST_HOST_ADDRESS;
+use self::problems::NO_HOST_ADDRESS;
+use self::problems::WRONG_HOST_ADDRESS;
 use super::context::SourceContext;
 
 /// A directive that needs the host's addresses, as described in logs and problems.

@@ -3,17 +3,24 @@
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_config::Located;
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
 use portolan_files as files;
 use portolan_server::LocalLayer;
-use portolan_table::{LayerId, WildcardDepth};
+use portolan_table::LayerId;
+use portolan_table::WildcardDepth;
 use prometheus::Registry;
 
 use super::context::SourceContext;
-use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
+use super::directive::SingleSourceDirective;
+use super::directive::SourceConfig;
+use super::directive::SourceHandles;
+use super::directive::StartFuture;
 use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
-use super::publish_input::{PublishInput, collecting_publishers};
+use super::publish_input::PublishInput;
+use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 use crate::translate;
 

@@ -3,19 +3,31 @@
 use std::sync::Arc;
 
 use portolan_config as config;
-use portolan_config::{Located, ServerBlock, SourcePosition};
-use portolan_kubernetes::{
-    ClusterAccess, KubernetesClients, KubernetesConfig, KubernetesSink, PLUGIN, ResourceKind,
-};
-use portolan_server::{LocalLayer, UnknownNameAction};
-use portolan_table::{LayerId, WildcardDepth};
+use portolan_config::Located;
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
+use portolan_kubernetes::ClusterAccess;
+use portolan_kubernetes::KubernetesClients;
+use portolan_kubernetes::KubernetesConfig;
+use portolan_kubernetes::KubernetesSink;
+use portolan_kubernetes::PLUGIN;
+use portolan_kubernetes::ResourceKind;
+use portolan_server::LocalLayer;
+use portolan_server::UnknownNameAction;
+use portolan_table::LayerId;
+use portolan_table::WildcardDepth;
 use prometheus::Registry;
 
 use super::context::SourceContext;
-use super::directive::{LoadProgress, SourceConfig, SourceDirective, SourceHandles, StartFuture};
+use super::directive::LoadProgress;
+use super::directive::SourceConfig;
+use super::directive::SourceDirective;
+use super::directive::SourceHandles;
+use super::directive::StartFuture;
 use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
-use super::publish_input::{PublishInput, collecting_publishers};
+use super::publish_input::PublishInput;
+use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 use crate::translate;
 

@@ -2,19 +2,28 @@
 
 use std::sync::Arc;
 
-use portolan_config::{ServerBlock, SourcePosition};
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
 use portolan_pool::PoolSink;
 use portolan_proto::Name;
-use portolan_server::{Fallthrough, LocalLayer, UnknownNameAction};
-use portolan_table::{LayerId, WildcardDepth};
-use portolan_target::{PoolDefinition, SHORT_TTL};
+use portolan_server::Fallthrough;
+use portolan_server::LocalLayer;
+use portolan_server::UnknownNameAction;
+use portolan_table::LayerId;
+use portolan_table::WildcardDepth;
+use portolan_target::PoolDefinition;
+use portolan_target::SHORT_TTL;
 use tokio::sync::watch;
 
 use super::context::SourceContext;
-use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
+use super::directive::SingleSourceDirective;
+use super::directive::SourceConfig;
+use super::directive::SourceHandles;
+use super::directive::StartFuture;
 use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
-use super::publish_input::{PublishInput, collecting_publishers};
+use super::publish_input::PublishInput;
+use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
 /// The factory for the source of a block's `pool` directives.

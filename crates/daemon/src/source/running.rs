@@ -3,15 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_feed::{DesiredState, PublisherElection};
+use portolan_feed::DesiredState;
+use portolan_feed::PublisherElection;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_table::LayerId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::context::{SourceContext, SourceServices};
-use super::directive::{LoadProgress, SourceConfig, SourceHandles};
+use super::context::SourceContext;
+use super::context::SourceServices;
+use super::directive::LoadProgress;
+use super::directive::SourceConfig;
+use super::directive::SourceHandles;
 use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
 use super::layers::derived;

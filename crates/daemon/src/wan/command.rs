@@ -5,8 +5,12 @@ use std::process::ExitCode;
 use serde_json::Value;
 
 use crate::admin_client::AdminTarget;
-use crate::cli::{ServerArgs, ServerOptions};
-use crate::inspect::{EXIT_DEGRADED, finish, parse_response, show};
+use crate::cli::ServerArgs;
+use crate::cli::ServerOptions;
+use crate::inspect::EXIT_DEGRADED;
+use crate::inspect::finish;
+use crate::inspect::parse_response;
+use crate::inspect::show;
 
 /// Prints the public addresses and the answer of each lookup server.
 pub(crate) fn command(options: &ServerOptions, args: &ServerArgs) -> ExitCode {

@@ -3,11 +3,15 @@
 use std::future::ready;
 use std::time::SystemTime;
 
-use portolan_telemetry::admin::{
-    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
-};
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
 use portolan_wan::WanMonitor;
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::json;
 
 use crate::change_log::now;
 

@@ -2,15 +2,20 @@
 
 use std::sync::Arc;
 
-use portolan_proto::{Name, Rtype};
-use portolan_table::{RecordTable, TableSnapshot};
-use portolan_target::{PublicAddresses, PublicRecord, RecordSyncState};
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_table::RecordTable;
+use portolan_table::TableSnapshot;
+use portolan_target::PublicAddresses;
+use portolan_target::PublicRecord;
+use portolan_target::RecordSyncState;
 use portolan_wan::WanMonitor;
 use tokio::sync::Notify;
 
 use crate::active_config::ConfigLayout;
 use crate::addresses::from_rdata;
-use crate::builder::{BuilderHandle, TableObserver};
+use crate::builder::BuilderHandle;
+use crate::builder::TableObserver;
 
 /// Wakes a task when the record table changes.
 #[derive(Default)]

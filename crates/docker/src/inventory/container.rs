@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use super::actions::InspectionRequest;
 use super::actions::InventoryActions;
-use super::faults::{AddressProblem, InventoryProblem};
+use super::faults::AddressProblem;
+use super::faults::InventoryProblem;
 use super::pending_check::PendingCheck;
 use crate::config::DockerConfig;
 use crate::details::ContainerDetails;

@@ -4,8 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::faults::{LabelDiagnostics, MislabeledWorkload};
-use crate::model::{ContainerEvent, ContainerId, EventAction, WorkloadKind};
+use super::faults::LabelDiagnostics;
+use super::faults::MislabeledWorkload;
+use crate::model::ContainerEvent;
+use crate::model::ContainerId;
+use crate::model::EventAction;
+use crate::model::WorkloadKind;
 
 /// The containers with invalid labels, by ID.
 #[derive(Debug, Default)]

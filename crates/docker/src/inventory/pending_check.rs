@@ -4,7 +4,8 @@
 //! sends nothing when the check ends. So the container is inspected until its health log has the
 //! result.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use std::time::Instant;
 
 /// The maximum wait for a result: twice the default timeout of a health check.
 const MAX_WAIT: Duration = Duration::from_mins(1);

@@ -14,7 +14,9 @@ use std::time::Instant;
 use super::actions::InventoryActions;
 use super::actions::ServingNotice;
 use super::emitter::RowEmitter;
-use super::faults::{InventoryProblem, LabelDiagnostics, MislabeledWorkload};
+use super::faults::InventoryProblem;
+use super::faults::LabelDiagnostics;
+use super::faults::MislabeledWorkload;
 use super::limits::MAX_LINGER;
 use crate::config::DockerConfig;
 use crate::labels::LabelTarget;
@@ -284,8 +286,10 @@ mod tests {
     use portolan_table::LayerId;
 
     use super::*;
+    use crate::EngineEndpoint;
+    use crate::clock;
     use crate::inventory::ContainerInventory;
-    use crate::{EngineEndpoint, clock, swarm};
+    use crate::swarm;
 
     #[test]
     fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {

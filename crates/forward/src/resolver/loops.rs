@@ -18,7 +18,8 @@
 //! and a query that has looped fails immediately for [`HOLD_TIME`].
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher as _, RandomState};
+use std::hash::BuildHasher as _;
+use std::hash::RandomState;
 use std::net::IpAddr;
 use std::net::SocketAddr;
 use std::sync::Arc;

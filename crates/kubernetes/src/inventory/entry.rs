@@ -2,15 +2,21 @@
 
 use std::sync::Arc;
 
-use portolan_feed::{DesiredRecord, Precedence};
-use portolan_proto::{Name, Rdata};
+use portolan_feed::DesiredRecord;
+use portolan_feed::Precedence;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
 use portolan_table::RecordRow;
 use tokio::time::Instant;
 
 use crate::config::KubernetesConfig;
 use crate::kind::ResourceKind;
-use crate::object::{KubeObject, ObjectKey, ObjectSpec};
-use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
+use crate::object::KubeObject;
+use crate::object::ObjectKey;
+use crate::object::ObjectSpec;
+use crate::outcome::ObjectOmission;
+use crate::outcome::ObjectRecords;
+use crate::outcome::OmissionReason;
 use crate::reader::MAX_NAMES;
 
 /// A Kubernetes object with its evaluated names and its hold and linger timers.

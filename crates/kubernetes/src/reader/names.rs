@@ -2,9 +2,11 @@
 
 use portolan_proto::Name;
 
-use super::{MAX_NAMES, ObjectReader};
+use super::MAX_NAMES;
+use super::ObjectReader;
 use crate::kind::ResourceKind;
-use crate::outcome::{ObjectOmission, OmissionReason};
+use crate::outcome::ObjectOmission;
+use crate::outcome::OmissionReason;
 
 impl ObjectReader<'_> {
     /// Returns the host names of an Ingress or a route, from the source that the annotation

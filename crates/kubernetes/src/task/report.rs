@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use portolan_problems::ProblemReporter;
-use tracing::{debug, warn};
+use tracing::debug;
+use tracing::warn;
 
 use super::KubernetesTask;
 use crate::config::PLUGIN;
-use crate::handle::{KubernetesHandle, KubernetesSourceError};
+use crate::handle::KubernetesHandle;
+use crate::handle::KubernetesSourceError;
 use crate::inventory::InventoryEntry;
 use crate::problems;
 use crate::watcher::WatcherState;

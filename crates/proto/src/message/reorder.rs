@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::{Message, Section};
-use crate::{Name, Rtype};
+use super::Message;
+use super::Section;
+use crate::Name;
+use crate::Rtype;
 
 /// The section, owner and type that identify an address RRset.
 type AddressSetKey = (Section, Name, Rtype);

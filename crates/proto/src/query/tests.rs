@@ -1,7 +1,14 @@
 //! Tests of the query reader.
 
-use super::{Flags, HEADER_LEN, Qname, Query, QueryReadError};
-use crate::{Class, Name, Rcode, Rtype};
+use super::Flags;
+use super::HEADER_LEN;
+use super::Qname;
+use super::Query;
+use super::QueryReadError;
+use crate::Class;
+use crate::Name;
+use crate::Rcode;
+use crate::Rtype;
 
 #[test]
 fn a_plain_query_is_read_field_by_field() {

@@ -1,7 +1,9 @@
 //! Queries that hickory writes and we read.
 
 use hickory_proto::op;
-use portolan_proto::{Flags, Opcode, Query};
+use portolan_proto::Flags;
+use portolan_proto::Opcode;
+use portolan_proto::Query;
 use proptest::prelude::ProptestConfig;
 use proptest::proptest;
 

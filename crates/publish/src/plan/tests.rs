@@ -211,7 +211,9 @@ fn outcome(
 
 #[test]
 fn only_names_that_we_own_are_changed() {
-    use NameState::{Conflict, Foreign, Manual};
+    use NameState::Conflict;
+    use NameState::Foreign;
+    use NameState::Manual;
     for (case, wanted, existing, expected, state) in [
         (1, "A 1", "", "A 1 [me]", None),
         (2, "A 1", "A 1 [me]", "A 1 [me]", None),

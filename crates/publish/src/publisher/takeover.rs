@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use portolan_proto::Name;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
+use tokio::sync::oneshot;
 
 use super::Publisher;
 use crate::provider::Provider;

@@ -16,6 +16,7 @@ use portolan_proto::Rcode;
 use portolan_proto::Rrset;
 use tokio::time::sleep;
 
+use super::PendingQuery;
 use crate::QueryEvent;
 use crate::ResponseRewriter;
 use crate::RuntimeBlock;
@@ -34,8 +35,6 @@ use crate::ttl_limit::ttl_limit;
 use crate::writer;
 use crate::writer::NO_SIZE_LIMIT;
 use crate::writer::ResponseParams;
-
-use super::PendingQuery;
 
 /// The details of a pending query's response that metrics and logs need.
 struct ResponseSummary<'a> {

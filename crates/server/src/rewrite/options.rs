@@ -170,7 +170,10 @@ mod tests {
 
     #[test]
     fn an_option_is_set_appended_replaced_and_removed() {
-        use OptionAction::{Append, Replace, Set, Unset};
+        use OptionAction::Append;
+        use OptionAction::Replace;
+        use OptionAction::Set;
+        use OptionAction::Unset;
         let y = || OptionData::Octets(b"y".to_vec());
         for (code, action, expected) in [
             (65001, Set, &[(65001, "y")][..]),

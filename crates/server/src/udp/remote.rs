@@ -2,14 +2,20 @@
 
 use std::sync::Arc;
 
-use portolan_proto::{Query as DnsQuery, Rcode, ResponseWriter};
+use portolan_proto::Query as DnsQuery;
+use portolan_proto::Rcode;
+use portolan_proto::ResponseWriter;
 
+use super::UdpWorker;
+use super::WorkerOutput;
 use super::inbox::QueryDatagram;
 use super::peer::PeerAddr;
-use super::{UdpWorker, WorkerOutput};
 use crate::clock::now;
-use crate::fast::{FastPathContext, FastPathResult, ParsedQuery};
-use crate::handle::{self, HandleResult};
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::fast::ParsedQuery;
+use crate::handle::HandleResult;
+use crate::handle::{self};
 use crate::received::ReceivedMessage;
 use crate::rrl::RateLimiter;
 use crate::tally::WorkerMetrics;

@@ -1,6 +1,7 @@
 //! The builder's bookkeeping for one layer.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use foldhash::quality::RandomState;

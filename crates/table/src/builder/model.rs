@@ -23,7 +23,9 @@ use crate::LayerLookup;
 use crate::NameEntries;
 use crate::RecordRow;
 use crate::WildcardDepth;
-use crate::row::{DOWN, STANDBY, seconds};
+use crate::row::DOWN;
+use crate::row::STANDBY;
+use crate::row::seconds;
 
 proptest! {
     #[test]

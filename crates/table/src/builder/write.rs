@@ -3,6 +3,8 @@
 use portolan_proto::Name;
 use portolan_proto::RrsetRef;
 
+use super::TableBuilder;
+use super::layer::LayerState;
 use crate::LayerId;
 use crate::NameChange;
 use crate::change_log::ChangeLog;
@@ -23,9 +25,6 @@ use crate::shard::ShardView;
 use crate::shard::write_entry;
 use crate::snapshot::HashSlot;
 use crate::wire;
-
-use super::TableBuilder;
-use super::layer::LayerState;
 
 /// The new rows of one changed source.
 struct SourceRows {

@@ -6,7 +6,8 @@
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixListener};
+use std::os::unix::net::SocketAddr;
+use std::os::unix::net::UnixListener;
 
 /// The prefix of the server's abstract socket names.
 pub const SOCKET_PREFIX: &str = "portolan/";

@@ -6,9 +6,16 @@ use std::time::Instant;
 use tokio::sync::Notify;
 use tokio::time;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, info, warn};
+use tracing::debug;
+use tracing::error;
+use tracing::info;
+use tracing::warn;
 
-use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLevel, ErrorLogLine, QueryFailure};
+use super::ConsolidateRule;
+use super::ErrorConsolidator;
+use super::ErrorLogLevel;
+use super::ErrorLogLine;
+use super::QueryFailure;
 
 /// A thread-safe logger of failed queries that consolidates similar errors.
 #[derive(Debug, Default)]

@@ -8,10 +8,14 @@ use std::io::Write as _;
 use std::time::SystemTime;
 
 use serde_json::Value;
-use tracing::field::{Field, Visit};
-use tracing::{Event, Level};
+use tracing::Event;
+use tracing::Level;
+use tracing::field::Field;
+use tracing::field::Visit;
 
-use super::value::{VALUE_BYTES, debug_text, truncate};
+use super::value::VALUE_BYTES;
+use super::value::debug_text;
+use super::value::truncate;
 
 /// A `tracing` visitor that appends an event's fields to a JSON object.
 struct JsonFieldVisitor<'a> {

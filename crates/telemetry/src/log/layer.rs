@@ -1,13 +1,19 @@
 //! The `tracing` layer that turns events into queued lines.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::OnceLock;
 use std::time::SystemTime;
 
-use tracing::{Event, Level, Subscriber};
-use tracing_subscriber::layer::{Context, Layer};
+use tracing::Event;
+use tracing::Level;
+use tracing::Subscriber;
+use tracing_subscriber::layer::Context;
+use tracing_subscriber::layer::Layer;
 
+use super::LogFormat;
+use super::json;
 use super::queue::LogQueue;
-use super::{LogFormat, json, text};
+use super::text;
 
 static REDACTOR: OnceLock<fn(&str) -> String> = OnceLock::new();
 

@@ -1,10 +1,15 @@
 //! Capturing of log output for tests.
 
-use std::io::{self, Write};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::io::Write;
+use std::io::{self};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
 
+use super::LogConfig;
+use super::LogGuard;
 use super::queue::LogQueue;
-use super::{LogConfig, LogGuard, subscriber};
+use super::subscriber;
 
 /// An in-memory log sink that tests can read.
 #[derive(Clone, Default)]

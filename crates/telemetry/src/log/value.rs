@@ -1,6 +1,7 @@
 //! Length limits for the field values of log lines.
 
-use std::fmt::{self, Write as _};
+use std::fmt::Write as _;
+use std::fmt::{self};
 
 /// A `fmt::Write` adapter that accepts a limited number of bytes and drops the rest.
 pub(super) struct TruncatingWriter<'a> {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::log::testing::capture;
-use crate::log::{LogConfig, LogFormat};
-
 use super::*;
+use crate::log::LogConfig;
+use crate::log::LogFormat;
+use crate::log::testing::capture;
 
 #[test]
 fn the_default_line_is_the_one_of_coredns() {

@@ -1,14 +1,23 @@
 //! Serves one request to the fake Kubernetes API server.
 
-use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::io::BufRead as _;
+use std::io::BufReader;
+use std::io::Write as _;
+use std::io::{self};
 use std::net::TcpStream;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::json;
 
-use super::discovery::{FakeResourceKind, KINDS, document};
-use super::{ApiFault, FakeKubernetesShared, FakeKubernetesState, ObjectKey};
+use super::ApiFault;
+use super::FakeKubernetesShared;
+use super::FakeKubernetesState;
+use super::ObjectKey;
+use super::discovery::FakeResourceKind;
+use super::discovery::KINDS;
+use super::discovery::document;
 use crate::process::clock;
 
 /// A list or watch request to the fake Kubernetes API server.

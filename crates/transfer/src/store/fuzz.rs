@@ -3,7 +3,8 @@
 use std::fs;
 
 use portolan_proto::Name;
-use portolan_zone::{InputFile, Zone};
+use portolan_zone::InputFile;
+use portolan_zone::Zone;
 
 use super::ZoneStore;
 

@@ -261,7 +261,8 @@ const MAX_EXCERPT_BYTES: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::{Class, Section};
+    use portolan_proto::Class;
+    use portolan_proto::Section;
 
     use super::*;
 

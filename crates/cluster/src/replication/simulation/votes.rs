@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::{HealthBallot, PeerVotes};
+use portolan_target::HealthBallot;
+use portolan_target::PeerVotes;
 
 use super::world::ClusterSimulation;
 use crate::features::ProtocolFeatures;

@@ -1,27 +1,38 @@
 //! Assembles a block's zones: merges the zones of its directives with its local names, and
 //! publishes the result as numbered versions. The caller supplies the time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
+use portolan_cluster::ZoneVersion;
+use portolan_cluster::ZoneVersionExchange;
 use portolan_proto::Name;
-use portolan_server::{ServedZones, StartupProgress};
-use portolan_zone::dnssec::{ChainedZone, Signer};
-use portolan_zone::{MergedZone, Unavailable, Zone, ZoneMap};
+use portolan_server::ServedZones;
+use portolan_server::StartupProgress;
+use portolan_zone::MergedZone;
+use portolan_zone::Unavailable;
+use portolan_zone::Zone;
+use portolan_zone::ZoneMap;
+use portolan_zone::dnssec::ChainedZone;
+use portolan_zone::dnssec::Signer;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::DirectiveZones;
+use super::SerialSource;
 use super::clock::ClockReading;
 use super::hidden::HiddenNames;
-use super::metrics::{ZoneGauges, ZoneMetrics};
+use super::metrics::ZoneGauges;
+use super::metrics::ZoneMetrics;
 use super::names::LocalNameTracker;
-use super::serials::{BlockSerials, ZoneDraft, ZoneProvenance};
+use super::serials::BlockSerials;
+use super::serials::ZoneDraft;
+use super::serials::ZoneProvenance;
 use super::signing::SignerFactory;
 use super::zone_set::ZoneCoverage;
-use super::{DirectiveZones, SerialSource};
 
 /// The state machine that merges, signs and versions the zones of one server block.
 pub(super) struct ZoneAssembler {

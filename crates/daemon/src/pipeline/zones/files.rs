@@ -1,20 +1,31 @@
 //! The `file` and `auto` directives: loading and watching their zone files.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
 
 use anyhow::Context as _;
 use portolan_config as config;
-use portolan_config::{ServerBlock, SourcePosition};
-use portolan_files::zones::{ZoneFileConfig, ZoneFileFinding, ZoneFileTask, ZoneNaming, examine};
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
+use portolan_files::zones::ZoneFileConfig;
+use portolan_files::zones::ZoneFileFinding;
+use portolan_files::zones::ZoneFileTask;
+use portolan_files::zones::ZoneNaming;
+use portolan_files::zones::examine;
 use portolan_proto::Name;
 use portolan_zone::ZoneMap;
 use regex::Regex;
 use tokio::sync::watch;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
 use tokio_util::task::TaskTracker;
 
-use super::{DirectiveZones, SerialSource};
+use super::DirectiveZones;
+use super::SerialSource;
 use crate::location::ConfigLocation;
 use crate::translate;
 

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use portolan_problems::ProblemReporter;
-use portolan_proto::{Name, Rrset};
-use portolan_zone::{StageClaims, Zone};
+use portolan_proto::Name;
+use portolan_proto::Rrset;
+use portolan_zone::StageClaims;
+use portolan_zone::Zone;
 use tracing::warn;
 
 use super::problems;

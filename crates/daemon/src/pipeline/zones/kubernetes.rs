@@ -4,15 +4,27 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_config::{K8sGateway, ServerBlock, SynthesizedZone, ZoneServer, ZoneTimes};
-use portolan_kubernetes::{KubernetesHandle, PLUGIN, ZoneRecords};
-use portolan_proto::{Class, ReplyRecord, Rtype, Section};
-use portolan_zone::{Zone, ZoneMap};
+use portolan_config::K8sGateway;
+use portolan_config::ServerBlock;
+use portolan_config::SynthesizedZone;
+use portolan_config::ZoneServer;
+use portolan_config::ZoneTimes;
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::PLUGIN;
+use portolan_kubernetes::ZoneRecords;
+use portolan_proto::Class;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_zone::Zone;
+use portolan_zone::ZoneMap;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::{DirectiveZones, SerialSource, synthesized};
+use super::DirectiveZones;
+use super::SerialSource;
+use super::synthesized;
 use crate::location::ConfigLocation;
 use crate::translate;
 

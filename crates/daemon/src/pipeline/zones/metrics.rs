@@ -1,13 +1,17 @@
 //! The metrics of served zones.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
 
 use portolan_config::ServerBlock;
 use portolan_proto::Name;
 use portolan_server::ListenAddr;
 use portolan_zone::Zone;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::IntGaugeVec;
+use prometheus::Opts;
+use prometheus::Registry;
 
 use crate::addresses;
 

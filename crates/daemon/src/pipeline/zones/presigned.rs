@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use portolan_problems::{MAX_PER_KIND, ProblemReporter};
+use portolan_problems::MAX_PER_KIND;
+use portolan_problems::ProblemReporter;
 use portolan_proto::Rtype;
-use portolan_zone::{Zone, is_newer};
+use portolan_zone::Zone;
+use portolan_zone::is_newer;
 
 use super::problems;
 use crate::active_zones::ActiveZones;

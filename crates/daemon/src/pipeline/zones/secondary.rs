@@ -2,20 +2,30 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 
 use portolan_config as config;
 use portolan_config::ServerBlock;
 use portolan_proto::Name;
 use portolan_server::NotifyHandler;
-use portolan_transfer::{PrimaryServer, SecondaryShared, SecondaryZoneSet, ZoneStore};
+use portolan_transfer::PrimaryServer;
+use portolan_transfer::SecondaryShared;
+use portolan_transfer::SecondaryZoneSet;
+use portolan_transfer::ZoneStore;
 use portolan_tsig::TsigKeyring;
 use tokio::sync::watch;
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
 use tokio_util::task::TaskTracker;
 
-use super::{DirectiveZones, SerialSource};
+use super::DirectiveZones;
+use super::SerialSource;
 use crate::readiness::ReadinessGate;
 use crate::translate;
 

@@ -4,9 +4,12 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use portolan_config::{ServerBlock, TransferClients};
-use portolan_proto::{Name, Rcode};
-use portolan_transfer::{PrimaryError, PrimaryServer};
+use portolan_config::ServerBlock;
+use portolan_config::TransferClients;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_transfer::PrimaryError;
+use portolan_transfer::PrimaryServer;
 
 use super::zone_set::ZoneCoverage;
 

@@ -6,15 +6,26 @@ mod signers;
 mod versions;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
-use portolan_config::{Dnssec, ServerBlock};
+use anyhow::Context as _;
+use anyhow::bail;
+use portolan_config::Dnssec;
+use portolan_config::ServerBlock;
 use portolan_problems::ProblemReporter;
-use portolan_server::{ServedZones, SigningQueue, ZoneSigning};
+use portolan_server::ServedZones;
+use portolan_server::SigningQueue;
+use portolan_server::ZoneSigning;
 use portolan_zone::ZoneMap;
-use portolan_zone::dnssec::{RENEWAL_PERIOD, SignatureCache, SigningPolicy, ZoneKey};
+use portolan_zone::dnssec::RENEWAL_PERIOD;
+use portolan_zone::dnssec::SignatureCache;
+use portolan_zone::dnssec::SigningPolicy;
+use portolan_zone::dnssec::ZoneKey;
 use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -22,13 +33,19 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use self::metrics::{CacheEntriesGauge, SigningMetrics};
-use self::versions::SignedVersions;
-use super::{DirectiveZones, LocalNames, SerialSource, problems};
-use crate::dnssec::{KeyFiles, PRESIGNED, earliest_plausible, now};
-use crate::location::ConfigLocation;
-
+use self::metrics::CacheEntriesGauge;
+use self::metrics::SigningMetrics;
 pub(super) use self::signers::SignerFactory;
+use self::versions::SignedVersions;
+use super::DirectiveZones;
+use super::LocalNames;
+use super::SerialSource;
+use super::problems;
+use crate::dnssec::KeyFiles;
+use crate::dnssec::PRESIGNED;
+use crate::dnssec::earliest_plausible;
+use crate::dnssec::now;
+use crate::location::ConfigLocation;
 
 /// The signing thread, metrics and per-block state that `dnssec` directives share across reloads.
 pub(super) struct SigningServices {

@@ -5,12 +5,20 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_config::{ServerBlock, SynthesizedZone, ZoneTimes};
-use portolan_proto::{Class, Name, ReplyRecord, Rtype, Section};
-use portolan_zone::{Zone, ZoneMap};
+use portolan_config::ServerBlock;
+use portolan_config::SynthesizedZone;
+use portolan_config::ZoneTimes;
+use portolan_proto::Class;
+use portolan_proto::Name;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_zone::Zone;
+use portolan_zone::ZoneMap;
 use tokio::sync::watch;
 
-use super::{DirectiveZones, SerialSource};
+use super::DirectiveZones;
+use super::SerialSource;
 use crate::location::ConfigLocation;
 
 /// Returns the zones of a block's `zone` directives, in order of precedence.

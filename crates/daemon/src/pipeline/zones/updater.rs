@@ -1,7 +1,11 @@
 //! Keeps the zones of a block up to date as their sources, keys and cluster peers change.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
 use std::time::Duration;
 
 use portolan_cluster::ZoneVersion;
@@ -12,12 +16,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::assembly::{ZoneAssembler, ZoneUpdateResult};
+use super::assembly::ZoneAssembler;
+use super::assembly::ZoneUpdateResult;
 use super::clock::now;
 use super::secondary_serials;
 use super::signing::SignerFactory;
 use super::zone_set::ZoneCoverage;
-use crate::builder::{BuilderHandle, TableObserver};
+use crate::builder::BuilderHandle;
+use crate::builder::TableObserver;
 
 /// Drives a block's zone assembler from all of its change sources.
 struct ZoneUpdater {

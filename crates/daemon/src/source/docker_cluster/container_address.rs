@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use portolan_docker as docker;
 use tokio::sync::watch;
 
-use super::super::host_ips::{AddressReporter, problems};
+use super::super::host_ips::AddressReporter;
+use super::super::host_ips::problems;
 use super::PLUGIN;
 
 /// Once an engine has synchronized, warns about detected addresses that belong to a container. They

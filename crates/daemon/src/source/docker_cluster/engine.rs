@@ -13,7 +13,8 @@ use super::super::context::SourceContext;
 use super::super::directive::LoadProgress;
 use super::super::host_ips::AddressReporter;
 use super::super::inspector::EngineHandle;
-use super::{container_address, names};
+use super::container_address;
+use super::names;
 
 /// Builds the watcher configuration for an engine. `name` identifies the engine in record sources.
 pub(super) fn config(

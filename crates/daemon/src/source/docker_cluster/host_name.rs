@@ -3,8 +3,12 @@
 use std::net::IpAddr;
 
 use portolan_config as config;
-use portolan_proto::{Name, Rdata};
-use portolan_table::{ChangeBatch, RecordRow, RecordSource, SourceChange};
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_table::ChangeBatch;
+use portolan_table::RecordRow;
+use portolan_table::RecordSource;
+use portolan_table::SourceChange;
 use tokio::sync::watch;
 
 use super::super::context::SourceContext;

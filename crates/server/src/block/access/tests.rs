@@ -1,12 +1,25 @@
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
+use std::net::Ipv4Addr;
 
 use proptest::prelude::*;
 
 use super::*;
-use crate::testing::{a, block, cname, layer, name, run_query, shared, table};
-use crate::{
-    Acl, AclAction, AclPolicy, AclRule, BlockComponents, ListenerRouting, QueryFilter, TsigPolicy,
-};
+use crate::Acl;
+use crate::AclAction;
+use crate::AclPolicy;
+use crate::AclRule;
+use crate::BlockComponents;
+use crate::ListenerRouting;
+use crate::QueryFilter;
+use crate::TsigPolicy;
+use crate::testing::a;
+use crate::testing::block;
+use crate::testing::cname;
+use crate::testing::layer;
+use crate::testing::name;
+use crate::testing::run_query;
+use crate::testing::shared;
+use crate::testing::table;
 
 /// Names in two zones, which may have a server block each.
 const NAMES: [&str; 6] = ["a.one", "b.one", "c.one", "a.two", "b.two", "c.two"];
@@ -21,7 +34,10 @@ struct TestAccessRule {
 }
 
 fn rules() -> impl Strategy<Value = Vec<TestAccessRule>> {
-    use AclAction::{Allow, Block, Drop, Filter};
+    use AclAction::Allow;
+    use AclAction::Block;
+    use AclAction::Drop;
+    use AclAction::Filter;
     let zone = prop::sample::select([&NAMES[..], &["one", "two"]].concat());
     let action = prop::option::of(prop::sample::select(vec![Allow, Block, Filter, Drop]));
     let qtype = prop::option::of(prop::sample::select(vec![Rtype::A, Rtype::AAAA]));
