@@ -52,7 +52,7 @@ impl SplitMix64 {
 }
 
 fn read_seeds(target: &str) -> Vec<(String, Vec<u8>)> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/seeds");
     let entries = fs::read_dir(directory.join(target)).expect("the target has seeds");
     let mut seeds: Vec<_> = entries
         .map(|entry| {

@@ -5,9 +5,9 @@
 #[path = "../checks/discovery.rs"]
 mod discovery;
 #[expect(dead_code, reason = "the rest of the cluster is not compiled")]
-#[path = "../../crates/cluster/src/member.rs"]
+#[path = "../../crates/plugins/cluster/src/member.rs"]
 mod member;
-#[path = "../../crates/cluster/src/discovery/packet.rs"]
+#[path = "../../crates/plugins/cluster/src/discovery/packet.rs"]
 mod packet;
 
 use libfuzzer_sys::fuzz_target;

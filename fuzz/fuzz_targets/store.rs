@@ -6,7 +6,7 @@
 mod scratch;
 
 use libfuzzer_sys::fuzz_target;
-use portolan_transfer::ZoneStore;
+use portolan_authority::ZoneStore;
 
 fuzz_target!(|input: &[u8]| {
     ZoneStore::new(scratch::DIRECTORY.clone()).fuzz(input);

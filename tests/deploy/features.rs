@@ -1,4 +1,4 @@
-//! Checks that each dependency is compiled only once for all tests, because crates/features enables
+//! Checks that each dependency is compiled only once for all tests, because crates/dev/workspace-hack enables
 //! all its features.
 
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ fn a_dependency_has_the_same_features_in_the_tests_of_each_crate() -> anyhow::Re
     }
     assert!(
         differ.is_empty(),
-        "add these with all their features to crates/features/Cargo.toml: {differ:#?}"
+        "add these with all their features to crates/dev/workspace-hack/Cargo.toml: {differ:#?}"
     );
     Ok(())
 }

@@ -1,0 +1,281 @@
+//! Entry points for loading and validating a complete configuration.
+
+use std::sync::Arc;
+
+use crate::address::ListenAddress;
+use crate::budget;
+use crate::build::build;
+use crate::build::refuse_unknown;
+use crate::config::ValidatedConfig;
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::ConfigErrors;
+use crate::diagnostic::ConfigWarning;
+use crate::diagnostic::Diagnostics;
+use crate::diagnostic::IgnoredDirective;
+use crate::diagnostic::IgnoredExtent;
+use crate::digest::digest;
+use crate::environment::Env;
+use crate::key::DEFAULT_PORT;
+use crate::lint;
+use crate::misplaced;
+use crate::misplaced::ConfigFormat;
+use crate::overlap;
+use crate::parser::parse;
+use crate::position::Located;
+use crate::position::SourcePosition;
+use crate::proxy;
+use crate::reachability;
+use crate::secrets::SecretScanningEnv;
+use crate::secrets::Secrets;
+use crate::token::RawBlock;
+use crate::toml;
+use crate::validate::docker_cluster;
+use crate::validate::external_dns_docker;
+use crate::validate::listener;
+use crate::validate::pool;
+use crate::validate::publish;
+use crate::validate::sources;
+use crate::validate::tls;
+use crate::validate::transfer;
+use crate::validate::tsig;
+use crate::validate::wan_address;
+
+/// The inputs for loading a configuration, other than its text.
+#[derive(Clone, Copy)]
+pub struct LoadOptions<'a> {
+    /// The port for keys that do not specify one (`-dns.port`), or `None` for 53. If set, the
+    /// built-in configuration also uses it instead of 54.
+    pub default_port: Option<u16>,
+    /// The environment variables.
+    pub env: Env<'a>,
+}
+
+/// A successfully loaded configuration, with its warnings.
+#[derive(Clone, Debug)]
+pub struct LoadedConfig {
+    /// The validated configuration.
+    pub config: ValidatedConfig,
+    /// The warnings, in source order.
+    pub warnings: Vec<ConfigWarning>,
+    /// The directives and properties that have no effect.
+    pub ignored: Vec<IgnoredDirective>,
+    /// The secret values to redact from later messages about this configuration.
+    pub secrets: Secrets,
+}
+
+/// The built-in configuration, which is the text of `Corefile.example`.
+pub const BUILTIN_COREFILE: &str = include_str!("../../../../Corefile.example");
+
+/// Decodes a configuration file, detecting its encoding. Invalid bytes become U+FFFD rather than an
+/// error, because they may be in a comment.
+pub fn decode_config_text(octets: Vec<u8>) -> String {
+    let octets = portolan_text::decode(octets);
+    String::from_utf8(octets)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+}
+
+/// Loads a Corefile.
+///
+/// `file` is the path as the operator typed it. It appears in messages, and relative imports are
+/// resolved against its directory.
+///
+/// # Errors
+///
+/// Returns all errors in the text. An empty file is an error, because an editor may have truncated
+/// it.
+pub fn load_corefile(
+    file: &str,
+    text: &str,
+    options: &LoadOptions<'_>,
+) -> Result<LoadedConfig, ConfigErrors> {
+    let mut sink = Diagnostics::default();
+    let blocks = parse(file, text, options.env, &mut sink);
+    build_and_validate(file, blocks, options, sink)
+        .map_err(|errors| misplaced::explain(file, text, ConfigFormat::Corefile, errors))
+}
+
+/// Loads a TOML configuration, with the same result as the equivalent Corefile.
+///
+/// # Errors
+///
+/// Returns the first TOML syntax error, or else all errors in the values.
+pub fn load_toml(
+    file: &str,
+    text: &str,
+    options: &LoadOptions<'_>,
+) -> Result<LoadedConfig, ConfigErrors> {
+    let mut sink = Diagnostics::default();
+    let blocks = toml::parse(&Arc::from(file), text, options.env, &mut sink);
+    build_and_validate(file, blocks, options, sink)
+        .map_err(|errors| misplaced::explain(file, text, ConfigFormat::Toml, errors))
+}
+
+/// Loads the built-in configuration, which applies when there is no file.
+///
+/// # Errors
+///
+/// Fails if an environment variable is invalid.
+pub fn load_builtin(options: &LoadOptions<'_>) -> Result<LoadedConfig, ConfigErrors> {
+    let mut sink = Diagnostics::default();
+    let mut blocks = parse(BUILTIN_NAME, BUILTIN_COREFILE, options.env, &mut sink);
+    if let Some(port) = options.default_port {
+        for key in blocks.iter_mut().flat_map(|block| &mut block.keys) {
+            if key.text == BUILTIN_KEY {
+                key.text = format!(".:{port}");
+            }
+        }
+    }
+    build_and_validate(BUILTIN_NAME, blocks, options, sink)
+}
+
+/// Interprets the parsed blocks and validates the configuration as a whole.
+fn build_and_validate(
+    file: &str,
+    mut raw: Vec<RawBlock>,
+    options: &LoadOptions<'_>,
+    mut sink: Diagnostics,
+) -> Result<LoadedConfig, ConfigErrors> {
+    let start = SourcePosition::start_of(file);
+    let env = SecretScanningEnv::new(options.env);
+    if raw.is_empty() && !sink.has_errors() {
+        sink.error(ConfigError::parsing(
+            &start,
+            "there is no server block: an empty configuration serves nothing",
+        ));
+    }
+    if sink.has_stopped() {
+        raw.clear();
+    }
+    proxy::translate_to_forward(&mut raw, &mut sink);
+    refuse_unknown(&raw, &mut sink);
+    lint::lint_blocks(&mut raw, &mut sink);
+    budget::count_written_zones(&raw, &mut sink);
+    let default_port = options.default_port.unwrap_or(DEFAULT_PORT);
+    let mut blocks: Vec<_> = portolan_expression::with_regex_budget(|| {
+        let build =
+            |block| (!sink.has_stopped()).then(|| build(block, default_port, &env, &mut sink));
+        raw.iter().map_while(build).collect()
+    });
+    publish::add_from_environment(&mut blocks, &env, &mut sink);
+    overlap::check(&blocks, &mut sink);
+    reachability::find_shadowed(&mut blocks);
+    docker_cluster::check_together(&blocks, &mut sink);
+    pool::check_together(&blocks, &mut sink);
+    tsig::check_together(&blocks, &mut sink);
+    publish::check_together(&blocks, &mut sink);
+    sources::check_count(&blocks, &mut sink);
+    tls::check(&blocks, &mut sink);
+    listener::check(&blocks, &mut sink);
+    let version = read_version(&env, &start, &mut sink);
+    let reload = blocks.iter().find_map(|block| block.reload.clone());
+    let console = blocks.iter().rev().find_map(|block| block.console.clone());
+    let process = external_dns_docker::process_settings(&blocks, &env, &mut sink);
+    let config = ValidatedConfig {
+        log_level: process.log_level,
+        shutdown_timeout: process.shutdown_timeout,
+        digest: digest(&raw, &blocks),
+        wan_address: blocks.iter().find_map(|block| block.wan_address.clone()),
+        blocks,
+        reload,
+        console,
+        version,
+    };
+    if !sink.has_errors() {
+        warn_about(&config, &mut sink);
+    }
+    sink.secrets.extend(&env.found());
+    let (ignored, secrets) = (std::mem::take(&mut sink.ignored), sink.secrets.clone());
+    let (config, warnings) = sink.finish(config)?;
+    Ok(LoadedConfig {
+        config,
+        warnings,
+        ignored,
+        secrets,
+    })
+}
+
+/// Reads `COREDNS_VERSION_PORT`: an address, or a port alone.
+fn read_version(env: Env<'_>, start: &SourcePosition, sink: &mut Diagnostics) -> ListenAddress {
+    let default = ListenAddress::any(VERSION_PORT);
+    let Some(value) = env
+        .value("COREDNS_VERSION_PORT")
+        .filter(|value| !value.is_empty())
+    else {
+        return default;
+    };
+    let address = value
+        .parse()
+        .map(ListenAddress::any)
+        .or_else(|_| ListenAddress::parse(&value))
+        .map_err(|error| {
+            let message = format!("invalid COREDNS_VERSION_PORT env var: {value}: {error}");
+            ConfigError::parsing(start, message)
+        });
+    sink.ok_or_record(address).unwrap_or(default)
+}
+
+/// Warns about valid but suspicious combinations across the whole configuration.
+fn warn_about(config: &ValidatedConfig, sink: &mut Diagnostics) {
+    docker_cluster::warn_of_foreign_names(&config.blocks, sink);
+    for block in &config.blocks {
+        transfer::warn_without_zones(block, sink);
+        if !block.answers() && !block.has_publish_only() {
+            sink.warn(
+                &block.position,
+                "no directive of this block answers queries: they are all refused",
+            );
+        }
+        for stage in block.stages() {
+            if !stage.reached {
+                let message = format!("'{}' is never reached: {}", stage.name, stage.note);
+                sink.warn(&stage.position, message);
+            } else if stage.remedy.is_some() {
+                sink.warn(&stage.position, format!("'{}': {}", stage.name, stage.note));
+            }
+        }
+        warn_if_overridden(
+            "reload",
+            block.reload.as_ref(),
+            config.reload.as_ref(),
+            sink,
+        );
+        warn_if_overridden(
+            "console",
+            block.console.as_ref(),
+            config.console.as_ref(),
+            sink,
+        );
+        match config.wan_address.as_ref() {
+            None => wan_address::warn_if_public_address_used(block, sink),
+            first => warn_if_overridden("wan-address", block.wan_address.as_ref(), first, sink),
+        }
+    }
+}
+
+/// Warns that a process-wide directive has no effect because the `effective` one, in another place,
+/// is used.
+fn warn_if_overridden<T: PartialEq>(
+    name: &'static str,
+    own: Option<&Located<T>>,
+    effective: Option<&Located<T>>,
+    sink: &mut Diagnostics,
+) {
+    if let (Some(own), Some(effective)) = (own, effective)
+        && own.position != effective.position
+    {
+        let at = &effective.position;
+        let message = format!("'{name}' is global; only the one at {at} is used");
+        match own == effective {
+            true => sink.warn(&own.position, message),
+            false => sink.warn_ignored(name, IgnoredExtent::Whole, &own.position, message),
+        }
+    }
+}
+
+const BUILTIN_NAME: &str = "built-in Corefile";
+
+/// The key of the built-in configuration that follows `-dns.port`.
+const BUILTIN_KEY: &str = ".:54";
+
+/// The port of the version endpoint.
+const VERSION_PORT: u16 = 8081;

@@ -1,0 +1,92 @@
+//! The warnings of `portolan check` about the certificates of `tls`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use portolan_certificates::CertificateSource;
+use portolan_certificates::CertificateStore;
+use portolan_certificates::CertificateWarning;
+use portolan_certificates::ServerCertificate;
+use portolan_client::system_authorities;
+use portolan_config::DdrPolicy;
+use portolan_config::DdrSettings;
+use portolan_config::Tls;
+
+use crate::tls;
+
+/// Returns warnings about missing or unsuitable certificates, and about the clients that will
+/// reject them.
+pub(super) fn warnings(directive: &Tls) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Err(error) = tls::client_auth(directive) {
+        warnings.push(format!("the server would not start here: {error:#}"));
+    }
+    let mut certificates = Vec::new();
+    let origins = directive.certificates.iter().map(tls::origin);
+    // An operator who configures `self` knows that the certificate is not trusted.
+    for origin in origins.filter(|origin| *origin != CertificateSource::SelfSigned) {
+        let (store, errors) = CertificateStore::load(origin);
+        warnings.extend(
+            errors
+                .iter()
+                .map(|error| format!("the server would wait for a certificate: {error}")),
+        );
+        certificates.extend(store.certificates());
+    }
+    if !certificates.is_empty() {
+        warnings.extend(certificate_warnings(&certificates));
+        warnings.extend(unverifiable(&directive.designated, &certificates));
+    }
+    warnings
+}
+
+/// Returns each distinct certificate warning once, because a proxy may have dozens of certificates
+/// with the same one.
+#[expect(clippy::disallowed_methods, reason = "the check is about this moment")]
+fn certificate_warnings(certificates: &[Arc<ServerCertificate>]) -> impl Iterator<Item = String> {
+    let authorities = system_authorities().ok().flatten();
+    let mut counts = BTreeMap::new();
+    for certificate in certificates {
+        for warning in CertificateWarning::all(certificate, authorities.as_ref(), SystemTime::now())
+        {
+            counts
+                .entry(warning)
+                .and_modify(|(_, more)| *more += 1)
+                .or_insert_with(|| (certificate.label(), 0));
+        }
+    }
+    counts
+        .into_iter()
+        .map(|(warning, (name, more))| match more {
+            0 => format!("the certificate for {name:?} {warning}"),
+            _ => format!("the certificate for {name:?}, like {more} more, {warning}"),
+        })
+}
+
+/// Returns a warning if clients cannot verify the name or addresses of `designated`.
+fn unverifiable(
+    designated: &DdrSettings,
+    certificates: &[Arc<ServerCertificate>],
+) -> Option<String> {
+    let DdrSettings {
+        policy: DdrPolicy::Verifiable,
+        name: Some(name),
+        addresses,
+    } = designated
+    else {
+        return None;
+    };
+    let name = name.to_string();
+    let name = name.trim_end_matches('.');
+    let Some(named) = certificates.iter().find(|it| it.has_name(name)) else {
+        return Some(format!(
+            "no certificate covers {name}: clients that verify this name will refuse to connect"
+        ));
+    };
+    let lacking = addresses.iter().find(|it| !named.has_address(**it))?;
+    Some(format!(
+        "the certificate for {name} lacks the address {lacking}: iOS, macOS, Windows and Firefox \
+         cannot discover the server at that address, and have to be given its name"
+    ))
+}

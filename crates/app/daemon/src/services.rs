@@ -1,0 +1,208 @@
+//! The long-lived services that all configurations of a process share.
+
+use std::sync::Arc;
+
+use portolan_certificates::CertificateWatcher;
+use portolan_dnstap::DnstapOutputs;
+use portolan_forward as forward;
+use portolan_health::HealthProber;
+use portolan_pool::PoolRegistry;
+use portolan_server::ClientLimits;
+use portolan_server::RefusedClientLog;
+use portolan_server::Server;
+use portolan_table::RecordTable;
+use portolan_table::TableBuilder;
+use portolan_telemetry::metrics::MetricsRegistry;
+use portolan_telemetry::readiness::Readiness;
+use portolan_wan::WanMonitor;
+use prometheus::IntGaugeVec;
+use prometheus::Opts;
+use prometheus::Registry;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::access::ConsoleAccess;
+use crate::active_config::ActiveConfig;
+use crate::builder::BuilderHandle;
+use crate::clusters::ActiveClusters;
+use crate::flush::ActiveCaches;
+use crate::memory;
+use crate::network::NetworkMonitor;
+use crate::pipeline::TransferServices;
+use crate::pipeline::ZoneServices;
+use crate::publish::Publishers;
+use crate::readiness::ReadinessGate;
+use crate::source::LayerAllocator;
+use crate::source::SourceDirectives;
+use crate::source::SourceServices;
+
+/// The process-wide services that outlive reloads and are shared by all generations.
+pub(crate) struct SharedServices {
+    /// The services that name sources need.
+    pub(crate) sources: SourceServices,
+    /// The registry of directives that provide name sources.
+    pub(crate) directives: SourceDirectives,
+    pub(crate) table: Arc<RecordTable>,
+    /// The DNS server, which owns the listeners.
+    pub(crate) server: Arc<Server>,
+    /// The watcher that reloads the listeners' TLS certificates.
+    pub(crate) certificates: Arc<CertificateWatcher>,
+    /// The open `dnstap` outputs.
+    pub(crate) dnstap: DnstapOutputs,
+    /// The metrics of server blocks.
+    pub(crate) server_families: portolan_server::Families,
+    /// The metrics of blocks without `prometheus`, which only the console shows.
+    pub(crate) unexported_families: portolan_server::Families,
+    /// The clients whose queries were refused.
+    pub(crate) refused_clients: Arc<RefusedClientLog>,
+    /// The metrics of upstreams and caches.
+    pub(crate) forward_families: forward::ForwardFamilies,
+    /// The metrics of clusters.
+    pub(crate) cluster_families: portolan_cluster::ClusterMetrics,
+    /// The running clusters.
+    pub(crate) clusters: ActiveClusters,
+    /// The caches of the active configuration.
+    pub(crate) caches: ActiveCaches,
+    /// The active configuration, as the console sees it.
+    pub(crate) active_config: ActiveConfig,
+    /// The access policy of the console.
+    pub(crate) access: ConsoleAccess,
+    /// The `coredns_plugin_enabled` metric.
+    pub(crate) plugin_enabled: IntGaugeVec,
+    /// The runtime that handles queries.
+    pub(crate) queries: Handle,
+    /// The maximum number of queries that may wait for upstreams.
+    pub(crate) pending: usize,
+    /// The budget that limits idle sockets to upstreams.
+    pub(crate) socket_budget: forward::SocketBudget,
+    /// The services that load zones and keep them up to date.
+    pub(crate) zones: ZoneServices,
+    /// The state shared by all zone transfers.
+    pub(crate) transfers: TransferServices,
+    /// Tracks the background tasks of upstreams, caches and logs.
+    pub(crate) tasks: TaskTracker,
+    /// Cancels the background tasks at shutdown.
+    pub(crate) stop: CancellationToken,
+    /// The allocator of layer IDs.
+    pub(crate) layers: LayerAllocator,
+    pub(crate) publishers: Publishers,
+}
+
+impl SharedServices {
+    /// Creates the services, with nothing to serve yet. `queries` is the runtime on which queries
+    /// wait for upstreams.
+    pub(crate) fn new(
+        metrics: &MetricsRegistry,
+        readiness: &Readiness,
+        queries: &Handle,
+    ) -> anyhow::Result<Self> {
+        let registry = metrics.registry();
+        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let table = Arc::new(RecordTable::new());
+        let builder = BuilderHandle::spawn(
+            TableBuilder::new(Arc::clone(&table)),
+            registry,
+            &tasks,
+            stop.clone(),
+        )?;
+        let descriptors = raise_descriptor_limit();
+        let memory = memory::limit().unwrap_or(u64::MAX);
+        let limits = ClientLimits::within_descriptors(descriptors).within_memory(memory);
+        let server_families = portolan_server::Families::register(registry)?;
+        let server = Server::new(
+            queries.clone(),
+            Arc::clone(&table),
+            server_families.clone(),
+            limits,
+            cores(),
+        );
+        let plugin_enabled = IntGaugeVec::new(
+            Opts::new(
+                "coredns_plugin_enabled",
+                "Directives in effect, by server, zone and name.",
+            ),
+            &["server", "zone", "view", "name"],
+        )?;
+        registry.register(Box::new(plugin_enabled.clone()))?;
+        let transfers = TransferServices::new(registry)?;
+        let copies = transfers.secondary_shared();
+        let zones = ZoneServices::new(
+            Arc::clone(&table),
+            builder.clone(),
+            copies,
+            registry,
+            &tasks,
+            &stop,
+        )?;
+        let wan = WanMonitor::new(portolan_docker::host_addresses, registry);
+        let prober = HealthProber::new(descriptors, registry, &tasks, &stop);
+        let pools = PoolRegistry::new(prober.clone(), wan.public());
+        pools.register(registry)?;
+        let caches = ActiveCaches::default();
+        Ok(Self {
+            publishers: Publishers::new(registry, &caches, &wan, &tasks, &stop),
+            sources: SourceServices {
+                builder,
+                wan,
+                prober,
+                pools,
+                network: NetworkMonitor::spawn(&tasks, stop.clone()),
+                readiness: ReadinessGate {
+                    readiness: readiness.clone(),
+                    tasks: tasks.clone(),
+                },
+                tasks: tasks.clone(),
+                stop: stop.clone(),
+            },
+            directives: SourceDirectives::register(registry)?,
+            table,
+            server: Arc::new(server),
+            certificates: CertificateWatcher::new(registry, &tasks, &stop)?,
+            dnstap: DnstapOutputs::new(registry, &tasks, &stop)?,
+            server_families,
+            unexported_families: portolan_server::Families::register(&Registry::new())?,
+            refused_clients: Arc::default(),
+            forward_families: portolan_forward::ForwardFamilies::register(registry)?,
+            cluster_families: portolan_cluster::ClusterMetrics::register(registry)?,
+            clusters: ActiveClusters::default(),
+            caches,
+            active_config: ActiveConfig::default(),
+            access: ConsoleAccess::default(),
+            plugin_enabled,
+            queries: queries.clone(),
+            pending: limits.pending,
+            socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
+            zones,
+            transfers,
+            tasks,
+            stop,
+            layers: LayerAllocator::default(),
+        })
+    }
+}
+
+/// Raises the soft limit on open files to the hard limit if possible, and returns the resulting
+/// limit.
+fn raise_descriptor_limit() -> u64 {
+    use nix::sys::resource::Resource;
+    use nix::sys::resource::getrlimit;
+    use nix::sys::resource::setrlimit;
+    match getrlimit(Resource::RLIMIT_NOFILE) {
+        Ok((soft, hard)) if soft < hard => {
+            // The soft limit only protects old programs that use select(2).
+            if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() {
+                hard
+            } else {
+                soft
+            }
+        }
+        Ok((soft, _)) => soft,
+        Err(_) => 1024,
+    }
+}
+
+/// Returns the number of cores that the process may use, respecting CPU quotas.
+pub(crate) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+}

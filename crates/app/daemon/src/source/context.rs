@@ -1,0 +1,56 @@
+//! The services and context with which sources are started.
+
+use portolan_feed::SourceFeed;
+use portolan_health::HealthProber;
+use portolan_pool::PoolRegistry;
+use portolan_table::LayerId;
+use portolan_table::LayerOptions;
+use portolan_table::WildcardDepth;
+use portolan_wan::WanMonitor;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::builder::BuilderHandle;
+use crate::clusters::RunningMember;
+use crate::network::NetworkMonitor;
+use crate::readiness::ReadinessGate;
+
+/// The services that all name sources share.
+pub(crate) struct SourceServices {
+    /// The record table's writer.
+    pub(crate) builder: BuilderHandle,
+    /// The network of this host.
+    pub(crate) network: NetworkMonitor,
+    /// This host's public address.
+    pub(crate) wan: WanMonitor,
+    /// Sends the probes of health checks.
+    pub(crate) prober: HealthProber,
+    pub(crate) pools: PoolRegistry,
+    /// The gate that delays `/ready` until sources have loaded.
+    pub(crate) readiness: ReadinessGate,
+    /// Tracks the tasks of all sources.
+    pub(crate) tasks: TaskTracker,
+    /// Cancels all sources.
+    pub(crate) stop: CancellationToken,
+}
+
+/// The context in which one name source is started.
+pub(crate) struct SourceContext<'a> {
+    /// The source's layer in the record table.
+    pub(crate) layer: LayerId,
+    /// The cluster members that may share the source's names.
+    pub(crate) clusters: &'a [RunningMember],
+    pub(crate) parts: &'a SourceServices,
+    /// Cancels this source.
+    pub(crate) stop: CancellationToken,
+}
+
+impl SourceContext<'_> {
+    /// Adds the source's layer to the table, which accepts changes to it once this returns. If
+    /// `feed` is given, the layer's rows are also sent there.
+    pub(crate) async fn add_layer(&self, wildcard_depth: WildcardDepth, feed: Option<SourceFeed>) {
+        let options = LayerOptions { wildcard_depth };
+        let builder = &self.parts.builder;
+        builder.add_layer(self.layer, options, feed).await;
+    }
+}

@@ -1,0 +1,123 @@
+//! One certificate with its key.
+
+use std::net::IpAddr;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::OnceLock;
+use std::time::Duration;
+use std::time::SystemTime;
+
+use portolan_client::IdentityPaths;
+use tokio_rustls::rustls::sign::CertifiedKey;
+use x509_cert::certificate::CertificateInner;
+use x509_cert::certificate::Raw;
+use x509_cert::der::Decode as _;
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
+
+use crate::CertificateLoadError;
+
+/// A server certificate with its private key and parsed metadata.
+#[derive(Debug)]
+pub struct ServerCertificate {
+    /// The chain and signing key for rustls.
+    pub(crate) key: Arc<CertifiedKey>,
+    /// The DNS names in subjectAltName, in lower case.
+    pub(crate) names: Vec<String>,
+    /// The IP addresses in subjectAltName.
+    pub(crate) addresses: Vec<IpAddr>,
+    pub(crate) validity: Range<SystemTime>,
+    /// Whether the issuer equals the subject.
+    pub(crate) is_self_issued: bool,
+    /// Whether the system's CAs reject the certificate; computed on first use.
+    pub(crate) is_untrusted: OnceLock<bool>,
+}
+
+/// The result of loading one certificate from a source, with a stable ID.
+pub(crate) struct CertificateEntry {
+    /// An ID that stays the same across renewals.
+    pub(crate) id: String,
+    pub(crate) certificate: Result<ServerCertificate, CertificateLoadError>,
+}
+
+impl ServerCertificate {
+    /// Reads a chain and a key in PEM form. Errors name `files`.
+    pub(crate) fn parse(
+        files: IdentityPaths<'_>,
+        chain: &[u8],
+        key: &[u8],
+    ) -> Result<Self, CertificateLoadError> {
+        let key = files.parse(chain, key)?;
+        let malformed =
+            |error| CertificateLoadError::Malformed(files.certificate.to_owned(), error);
+        let leaf = key.cert.first().map_or(&[][..], |leaf| leaf);
+        let leaf = CertificateInner::<Raw>::from_der(leaf).map_err(malformed)?;
+        let fields = leaf.tbs_certificate();
+        let subjects = fields
+            .get_extension::<SubjectAltName>()
+            .map_err(malformed)?;
+        let (mut names, mut addresses) = (Vec::new(), Vec::new());
+        for subject in subjects.into_iter().flat_map(|(_, subjects)| subjects.0) {
+            match subject {
+                GeneralName::DnsName(name) => names.push(name.as_str().to_ascii_lowercase()),
+                GeneralName::IpAddress(octets) => addresses.extend(address(octets.as_bytes())),
+                _ => {}
+            }
+        }
+        let validity = fields.validity();
+        Ok(Self {
+            key: Arc::new(key),
+            names,
+            addresses,
+            validity: validity.not_before.to_system_time()..validity.not_after.to_system_time(),
+            is_self_issued: fields.issuer() == fields.subject(),
+            is_untrusted: OnceLock::new(),
+        })
+    }
+
+    /// Returns the label for logs and metrics: the first DNS name, or else the first IP address.
+    pub fn label(&self) -> String {
+        let address = || self.addresses.first().map(IpAddr::to_string);
+        let label = self.names.first().cloned().or_else(address);
+        label.unwrap_or_else(|| "unnamed".to_owned())
+    }
+
+    /// Returns the first DNS name that is not a wildcard.
+    pub fn host_name(&self) -> Option<&str> {
+        let mut names = self.names.iter().map(String::as_str);
+        names.find(|name| !name.starts_with('*'))
+    }
+
+    /// Returns whether the certificate covers `name`, directly or by wildcard.
+    pub fn has_name(&self, name: &str) -> bool {
+        let name = name.trim_end_matches('.');
+        let parent = name.split_once('.').map(|(_, parent)| parent);
+        self.names.iter().any(|own| match own.strip_prefix("*.") {
+            // RFC 9525 §6.3: a wildcard matches exactly one label.
+            Some(own) => parent.is_some_and(|parent| own.eq_ignore_ascii_case(parent)),
+            None => own.eq_ignore_ascii_case(name),
+        })
+    }
+
+    /// Returns whether the certificate covers `address`.
+    pub fn has_address(&self, address: IpAddr) -> bool {
+        self.addresses.contains(&address)
+    }
+
+    /// Returns the length of the validity period.
+    pub(crate) fn lifetime(&self) -> Duration {
+        self.time_left(self.validity.start)
+    }
+
+    /// Returns the time until expiry, or zero if the certificate has expired.
+    pub(crate) fn time_left(&self, now: SystemTime) -> Duration {
+        self.validity.end.duration_since(now).unwrap_or_default()
+    }
+}
+
+/// Parses the octets of an `iPAddress` (RFC 5280 §4.2.1.6).
+fn address(octets: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(octets).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from))
+        .ok()
+}

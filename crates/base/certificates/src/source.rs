@@ -1,0 +1,106 @@
+//! The sources from which certificates are loaded.
+
+use std::path::Path;
+use std::path::PathBuf;
+
+use portolan_client::IdentityPaths;
+
+use crate::CertificateLoadError;
+use crate::ServerCertificate;
+use crate::caddy;
+use crate::certificate::CertificateEntry;
+use crate::files::FileStamp;
+use crate::files::OpenFiles;
+use crate::traefik;
+
+/// The location from which server certificates are loaded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CertificateSource {
+    /// A self-signed certificate that is generated in memory.
+    SelfSigned,
+    /// A pair of PEM files.
+    Files {
+        /// The file with the certificate and its intermediates.
+        chain: PathBuf,
+        /// The file with the private key.
+        key: PathBuf,
+    },
+    /// The path of Traefik's `acme.json`.
+    Traefik(PathBuf),
+    /// The path of Caddy's data directory.
+    Caddy(PathBuf),
+}
+
+impl CertificateSource {
+    /// Returns whether the certificates come from a reverse proxy. They may then appear later,
+    /// because the proxy may need this server to obtain them.
+    pub fn is_proxy(&self) -> bool {
+        matches!(self, Self::Traefik(_) | Self::Caddy(_))
+    }
+
+    /// Reads the certificates. On success there is at least one entry.
+    pub(crate) fn read(
+        &self,
+        open: &mut OpenFiles,
+    ) -> Result<Vec<CertificateEntry>, CertificateLoadError> {
+        let (path, entries) = match self {
+            Self::SelfSigned => return Ok(vec![self_signed()?]),
+            Self::Files { chain, key } => return Ok(vec![pair(chain, key, open)]),
+            Self::Traefik(path) => (path, traefik::read(path, open)?),
+            Self::Caddy(path) => {
+                // Caddy replaces its files, so keeping them open would not help.
+                let read =
+                    |[chain, key]: &[PathBuf; 2]| pair(chain, key, &mut OpenFiles::default());
+                (path, caddy::files(path)?.iter().map(read).collect())
+            }
+        };
+        if entries.is_empty() {
+            return Err(CertificateLoadError::Empty(path.clone()));
+        }
+        Ok(entries)
+    }
+
+    /// Returns the stamps of the source's files, for detecting changes.
+    pub(crate) fn stamps(&self, open: &OpenFiles) -> Vec<Option<FileStamp>> {
+        let paths = match self {
+            Self::SelfSigned => Vec::new(),
+            Self::Files { chain, key } => vec![chain.clone(), key.clone()],
+            Self::Traefik(path) => vec![path.clone()],
+            // The appearance of a directory that this user cannot read is a change too.
+            Self::Caddy(path) => {
+                caddy::files(path).map_or_else(|_| vec![path.clone()], Vec::into_flattened)
+            }
+        };
+        paths.iter().map(|path| open.stamp(path)).collect()
+    }
+}
+
+/// Reads a certificate from two files.
+fn pair(certificate: &Path, key: &Path, open: &mut OpenFiles) -> CertificateEntry {
+    let files = IdentityPaths { certificate, key };
+    // Both are opened even if one is missing, while the process may still be root.
+    let (chain, key) = (open.read(certificate), open.read(key));
+    CertificateEntry {
+        id: certificate.display().to_string(),
+        certificate: chain.and_then(|chain| ServerCertificate::parse(files, &chain, &key?)),
+    }
+}
+
+/// Generates a self-signed certificate.
+fn self_signed() -> Result<CertificateEntry, CertificateLoadError> {
+    let generated = rcgen::generate_simple_self_signed([OWN_NAME.to_owned()])
+        .map_err(CertificateLoadError::GenerationFailed)?;
+    let (chain, key) = (generated.cert.pem(), generated.signing_key.serialize_pem());
+    let path = Path::new(OWN_NAME);
+    let files = IdentityPaths {
+        certificate: path,
+        key: path,
+    };
+    Ok(CertificateEntry {
+        id: OWN_NAME.to_owned(),
+        certificate: ServerCertificate::parse(files, chain.as_bytes(), key.as_bytes()),
+    })
+}
+
+/// The name in the self-signed certificate. Clients do not verify it.
+const OWN_NAME: &str = "portolan";

@@ -1,0 +1,64 @@
+//! Traefik's `acme.json`: certificates by resolver, each with its key, as base64 of PEM.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::path::PathBuf;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use portolan_client::IdentityPaths;
+use serde_json::Value;
+
+use crate::CertificateLoadError;
+use crate::ServerCertificate;
+use crate::certificate::CertificateEntry;
+use crate::files::OpenFiles;
+
+/// Reads all certificates in an `acme.json`.
+pub(crate) fn read(
+    path: &Path,
+    open: &mut OpenFiles,
+) -> Result<Vec<CertificateEntry>, CertificateLoadError> {
+    let text = open.read(path).map_err(|error| match error {
+        CertificateLoadError::Unreadable(path, error)
+            if error.kind() == ErrorKind::PermissionDenied =>
+        {
+            CertificateLoadError::TraefikPermissionDenied(path)
+        }
+        other => other,
+    })?;
+    // Traefik starts with an empty file.
+    if text.trim_ascii().is_empty() {
+        return Ok(Vec::new());
+    }
+    let resolvers: Value = serde_json::from_slice(&text)
+        .map_err(|error| CertificateLoadError::NotTraefik(path.to_owned(), error.to_string()))?;
+    let mut entries = Vec::new();
+    for (resolver, stored) in resolvers.as_object().into_iter().flatten() {
+        for stored in stored["Certificates"].as_array().into_iter().flatten() {
+            let name = stored["domain"]["main"].as_str().unwrap_or_default();
+            let id = format!("{} ({resolver}, {name})", path.display());
+            let certificate = certificate(Path::new(&id), stored);
+            entries.push(CertificateEntry { id, certificate });
+        }
+    }
+    Ok(entries)
+}
+
+/// Parses one item of `Certificates`. `location` identifies it in errors.
+fn certificate(location: &Path, stored: &Value) -> Result<ServerCertificate, CertificateLoadError> {
+    let field = |name: &str| {
+        let decoded = STANDARD.decode(stored[name].as_str().unwrap_or_default());
+        decoded.map_err(|_| {
+            CertificateLoadError::NotTraefik(
+                PathBuf::from(location),
+                format!("'{name}' is not base64"),
+            )
+        })
+    };
+    let files = IdentityPaths {
+        certificate: location,
+        key: location,
+    };
+    ServerCertificate::parse(files, &field("certificate")?, &field("key")?)
+}

@@ -1,0 +1,359 @@
+//! The sources of a stanza's upstream addresses: fixed addresses, host names and files.
+
+use std::net::IpAddr;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use portolan_client::Backoff;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use tokio::time::Instant;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::EncryptedTransport;
+use crate::ForwardConfig;
+use crate::StanzaBuildError;
+use crate::UpstreamConfig;
+use crate::problems;
+use crate::problems::UpstreamOutage;
+use crate::stanza::lookup;
+use crate::stanza::lookup::BootstrapServers;
+use crate::stanza::resolv_conf::ResolvConfFile;
+use crate::upstream::target::TlsPeer;
+use crate::upstream::target::UpstreamEncryption;
+use crate::upstream::target::UpstreamTarget;
+use crate::upstream::tls::TlsConnectors;
+
+/// One configured source of upstream addresses.
+#[derive(Debug)]
+pub(crate) enum UpstreamSource {
+    /// A fixed address.
+    Fixed(UpstreamTarget),
+    /// A host name that is resolved periodically.
+    Host(UpstreamHost),
+    /// A file that is watched for changes.
+    File(ResolvConfFile),
+}
+
+/// An upstream that is configured by host name, with the state of its resolution.
+#[derive(Debug)]
+pub(crate) struct UpstreamHost {
+    name: String,
+    port: u16,
+    protection: UpstreamEncryption,
+    /// The addresses from the last successful lookup.
+    addrs: Vec<SocketAddr>,
+    /// The error of the last lookup, if it failed.
+    error: Option<String>,
+    /// The time of the next lookup.
+    due: Instant,
+    backoff: Backoff,
+}
+
+/// The addresses that a host name or a file has yielded, kept so that a reload can inherit them.
+#[derive(Debug)]
+pub(crate) enum SourceAddresses {
+    /// A host name and the addresses that it resolved to.
+    Host(String, Vec<SocketAddr>),
+    /// The path of a resolv.conf file and the addresses in its `nameserver` lines.
+    File(PathBuf, Vec<SocketAddr>),
+}
+
+/// The interval at which the host names of upstreams are resolved.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The initial delay before a source without an address is tried again.
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// The maximum delay before a source without an address is tried again.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
+
+impl UpstreamSource {
+    /// Creates a source for a host name that has not been resolved yet.
+    fn host(name: &str, port: u16, protection: UpstreamEncryption) -> Self {
+        Self::Host(UpstreamHost {
+            name: name.to_owned(),
+            port,
+            protection,
+            addrs: Vec::new(),
+            error: None,
+            due: Instant::now(),
+            backoff: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
+        })
+    }
+
+    /// Reads the file again, or looks up the name if that is due.
+    pub(crate) async fn check(&mut self, servers: impl FnOnce(&Name) -> BootstrapServers) {
+        match self {
+            Self::File(followed) => followed.check().await,
+            Self::Host(host) if host.due <= Instant::now() => host.look_up(servers).await,
+            Self::Host(_) | Self::Fixed(_) => {}
+        }
+    }
+
+    /// Returns when the source should be checked next, if that may be sooner than the regular
+    /// interval.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        match self {
+            Self::Host(host) => Some(host.due),
+            Self::File(followed) if followed.addrs.is_empty() => {
+                Some(Instant::now() + 4 * MIN_RETRY_DELAY)
+            }
+            Self::File(_) | Self::Fixed(_) => None,
+        }
+    }
+
+    /// Returns whether this is a host name without an address.
+    pub(crate) fn awaits_look_up(&self) -> bool {
+        matches!(self, Self::Host(host) if host.addrs.is_empty())
+    }
+
+    /// Returns why the source yields no address, if it has been tried.
+    pub(crate) fn outage(&self) -> Option<UpstreamOutage> {
+        match self {
+            Self::Host(host) if host.addrs.is_empty() => {
+                let (via, reason) = (host.protection.via(), host.error.as_ref()?);
+                Some(UpstreamOutage::for_host(&host.name, host.port, via, reason))
+            }
+            Self::File(followed) if followed.addrs.is_empty() => followed.outage.clone(),
+            _ => None,
+        }
+    }
+
+    /// Returns the addresses of a host name or a file.
+    pub(crate) fn snapshot(&self) -> Option<SourceAddresses> {
+        match self {
+            Self::Fixed(_) => None,
+            Self::Host(host) => Some(SourceAddresses::Host(host.name.clone(), host.addrs.clone())),
+            Self::File(file) => Some(SourceAddresses::File(file.path.clone(), file.addrs.clone())),
+        }
+    }
+
+    /// Inherits the addresses that the same host name or file had before a reload, if it currently
+    /// has none.
+    pub(crate) fn inherit(&mut self, snapshots: &[SourceAddresses]) {
+        for snapshot in snapshots {
+            match (&mut *self, snapshot) {
+                (Self::Host(host), SourceAddresses::Host(name, addrs))
+                    if host.name == *name && host.addrs.is_empty() =>
+                {
+                    host.addrs = addrs
+                        .iter()
+                        .map(|it| SocketAddr::new(it.ip(), host.port))
+                        .collect();
+                }
+                (Self::File(file), SourceAddresses::File(path, addrs))
+                    if file.path == *path && file.addrs.is_empty() =>
+                {
+                    file.addrs.clone_from(addrs);
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+impl UpstreamHost {
+    /// Resolves the name. If that yields no address, the previous ones are kept.
+    async fn look_up(&mut self, servers: impl FnOnce(&Name) -> BootstrapServers) {
+        let result = lookup::addresses(&self.name, servers).await;
+        let found = result.iter().flatten();
+        let found: Vec<_> = found.map(|ip| SocketAddr::new(*ip, self.port)).collect();
+        // Servers return the addresses in any order; only a different set is a change.
+        let is_same =
+            found.len() == self.addrs.len() && found.iter().all(|it| self.addrs.contains(it));
+        if !found.is_empty() && !is_same {
+            if !self.addrs.is_empty() || self.error.is_some() {
+                tracing::info!(plugin = "forward", host = %self.name, upstreams = found.len(), "upstreams changed");
+            }
+            self.addrs = found;
+        }
+        self.error = result.err();
+        let delay = match self.addrs.is_empty() {
+            true => self.backoff.next(rand::random()),
+            false => LOOKUP_INTERVAL,
+        };
+        self.due = Instant::now() + delay;
+    }
+}
+
+impl SourceAddresses {
+    /// Returns whether this is a host name that resolved to `addr`.
+    pub(crate) fn is_host_of(&self, addr: SocketAddr) -> bool {
+        matches!(self, Self::Host(_, addrs) if addrs.contains(&addr))
+    }
+}
+
+/// Raises and clears the problems of the upstream sources of a stanza that forwards `zones`.
+pub(crate) fn report(origins: &[UpstreamSource], zones: &[Name], reporter: &ProblemReporter) {
+    let scoped = |problem| problems::within(problem, zones);
+    let hosts = origins.iter().filter(|it| it.awaits_look_up());
+    let unresolved = hosts.filter_map(UpstreamSource::outage);
+    let unresolved = unresolved.map(|outage| scoped(problems::upstream_unresolved(&outage)));
+    reporter.replace(problems::UPSTREAM_UNRESOLVED, unresolved);
+
+    let mut lines = Vec::new();
+    for origin in origins {
+        let UpstreamSource::File(file) = origin else {
+            continue;
+        };
+        let skipped = file.skipped.iter();
+        lines.extend(
+            skipped.map(|(line, server)| problems::bad_upstream_line(&file.path, *line, server)),
+        );
+        let Some(outage) = &file.outage else {
+            reporter.clear(problems::BAD_UPSTREAM_FILE, &file.path.to_string_lossy());
+            continue;
+        };
+        let problem = scoped(problems::bad_upstream_file(outage, !file.addrs.is_empty()));
+        if file.addrs.is_empty() {
+            reporter.raise(problem);
+            continue;
+        }
+        reporter.raise_with(problem, |problem| {
+            tracing::warn!(
+                plugin = "forward",
+                file = %problem.subject,
+                problem = problem.kind.code,
+                hint = problem.remedy,
+                "no upstreams in the file, keeping the last ones"
+            );
+        });
+    }
+    reporter.replace(problems::BAD_UPSTREAM_LINES, lines);
+}
+
+/// Builds the upstream sources from the configuration, reading files and TLS certificates.
+pub(crate) async fn origins(
+    config: &ForwardConfig,
+) -> Result<Vec<UpstreamSource>, StanzaBuildError> {
+    let mut origins = Vec::new();
+    let mut connectors = None;
+    for upstream in &config.upstreams {
+        origins.push(match upstream {
+            UpstreamConfig::Addr(addr) => UpstreamSource::Fixed(UpstreamTarget::plain(*addr)),
+            UpstreamConfig::File(path) => {
+                UpstreamSource::File(ResolvConfFile::open(path.clone()).await)
+            }
+            UpstreamConfig::Hostname { host, port } => {
+                UpstreamSource::host(host, *port, UpstreamEncryption::None)
+            }
+            UpstreamConfig::Encrypted {
+                transport,
+                host,
+                port,
+                server_name,
+            } => {
+                let connectors = match &connectors {
+                    Some(connectors) => connectors,
+                    None => connectors.insert(TlsConnectors::read(&config.tls)?),
+                };
+                let own = server_name.as_ref().or(config.tls.server_name.as_ref());
+                let name = own.unwrap_or(host);
+                let proof = |connector: &TlsConnector| -> Result<TlsPeer, StanzaBuildError> {
+                    Ok(TlsPeer {
+                        server_name: ServerName::try_from(name.clone())
+                            .map_err(|_| StanzaBuildError::ServerName(name.clone()))?,
+                        connector: connector.clone(),
+                    })
+                };
+                let encryption = match transport {
+                    EncryptedTransport::Tls => UpstreamEncryption::Tls(proof(&connectors.dns)?),
+                    EncryptedTransport::Https => {
+                        UpstreamEncryption::Https(proof(&connectors.https)?)
+                    }
+                };
+                match host.parse::<IpAddr>() {
+                    Ok(address) => UpstreamSource::Fixed(UpstreamTarget {
+                        addr: SocketAddr::new(address, *port),
+                        encryption,
+                    }),
+                    Err(_) => UpstreamSource::host(host, *port, encryption),
+                }
+            }
+        });
+    }
+    Ok(origins)
+}
+
+/// Returns the targets of all sources, in order.
+pub(crate) fn targets(origins: &[UpstreamSource]) -> Vec<UpstreamTarget> {
+    origins
+        .iter()
+        .flat_map(|origin| match origin {
+            UpstreamSource::Fixed(target) => vec![target.clone()],
+            UpstreamSource::Host(UpstreamHost {
+                addrs, protection, ..
+            }) => addrs
+                .iter()
+                .map(|&addr| UpstreamTarget {
+                    addr,
+                    encryption: protection.clone(),
+                })
+                .collect(),
+            UpstreamSource::File(followed) => followed
+                .addrs
+                .iter()
+                .copied()
+                .map(UpstreamTarget::plain)
+                .collect(),
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicU8;
+    use std::sync::atomic::Ordering;
+
+    use portolan_proto::Rtype;
+    use portolan_testkit::upstream::FakeUpstream;
+    use portolan_testkit::upstream::ReplyBuilder;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_host_name_is_resolved_again_when_due() {
+        let last = Arc::new(AtomicU8::new(1));
+        let octet = Arc::clone(&last);
+        let resolver =
+            FakeUpstream::start(
+                move |query| match (query.qtype, octet.load(Ordering::Relaxed)) {
+                    (Rtype::A, octet) if octet > 0 => {
+                        ReplyBuilder::to(query).a([127, 0, 0, octet], 60).send()
+                    }
+                    _ => ReplyBuilder::to(query).soa(60, 60).send(),
+                },
+            )
+            .await
+            .unwrap();
+        let servers = |_: &Name| BootstrapServers {
+            resolver: vec![resolver.addr()],
+            ..BootstrapServers::default()
+        };
+        let mut origin = UpstreamSource::host("dns.invalid", 53, UpstreamEncryption::None);
+        origin.check(servers).await;
+        last.store(2, Ordering::Relaxed);
+        origin.check(servers).await;
+        let first = UpstreamTarget::plain("127.0.0.1:53".parse().unwrap());
+        assert_eq!(targets(std::slice::from_ref(&origin)), [first], "not yet");
+        for (octet, expected) in [
+            (2, "127.0.0.2:53"),
+            (2, "127.0.0.2:53"),
+            // The name has no address any more, so the previous ones are kept.
+            (0, "127.0.0.2:53"),
+        ] {
+            last.store(octet, Ordering::Relaxed);
+            if let UpstreamSource::Host(UpstreamHost { due, .. }) = &mut origin {
+                *due = Instant::now();
+            }
+            origin.check(servers).await;
+            assert!(origin.outage().is_none());
+            let targets = targets(std::slice::from_ref(&origin));
+            assert_eq!(targets, [UpstreamTarget::plain(expected.parse().unwrap())]);
+        }
+    }
+}

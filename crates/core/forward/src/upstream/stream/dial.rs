@@ -1,0 +1,118 @@
+//! Establishes TCP connections to an upstream, with TLS if configured.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use portolan_client::ByteStream;
+use tokio::net::TcpSocket;
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls;
+use tokio_rustls::rustls::HandshakeKind;
+
+use crate::metrics::HandshakeMetrics;
+use crate::upstream::error::ExchangeErrorKind;
+use crate::upstream::error::ExchangeStep;
+use crate::upstream::error::StepError;
+use crate::upstream::exchange::UpstreamEndpoints;
+use crate::upstream::target::TlsPeer;
+
+/// Opens TCP or TLS connections to one upstream.
+#[derive(Clone, Debug)]
+pub(crate) struct UpstreamDialer {
+    pub(crate) link: UpstreamEndpoints,
+    /// The TLS handshake to perform after connecting, if any.
+    pub(crate) handshake: Option<TlsHandshaker>,
+}
+
+/// The parameters and metrics of the TLS handshakes with one upstream.
+#[derive(Clone, Debug)]
+pub(crate) struct TlsHandshaker {
+    /// The server name to verify, and the TLS connector.
+    pub(crate) proof: TlsPeer,
+    pub(crate) metrics: HandshakeMetrics,
+}
+
+/// A newly established stream to an upstream, and its local address.
+pub(crate) struct DialedStream {
+    pub(crate) stream: Box<dyn ByteStream>,
+    pub(crate) local: Option<SocketAddr>,
+}
+
+impl UpstreamDialer {
+    pub(crate) async fn dial(&self) -> Result<DialedStream, StepError> {
+        let stream = self.tcp().await.map_err(dial_error)?;
+        let local = stream.local_addr().ok();
+        let stream: Box<dyn ByteStream> = match &self.handshake {
+            None => Box::new(stream),
+            Some(handshake) => Box::new(handshake.run(stream).await?),
+        };
+        Ok(DialedStream { stream, local })
+    }
+
+    /// Opens a TLS connection that has negotiated HTTP/2.
+    pub(crate) async fn dial_http(&self) -> Result<TlsStream<TcpStream>, StepError> {
+        let stream = self.tcp().await.map_err(dial_error)?;
+        let Some(handshake) = &self.handshake else {
+            return Err(StepError::new(
+                ExchangeStep::Dial,
+                ExchangeErrorKind::Http("no TLS".into()),
+            ));
+        };
+        let stream = handshake.run(stream).await?;
+        if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
+            let cause = ExchangeErrorKind::Http("upstream does not support HTTP/2".into());
+            return Err(StepError::new(ExchangeStep::Dial, cause));
+        }
+        Ok(stream)
+    }
+
+    async fn tcp(&self) -> io::Result<TcpStream> {
+        let socket = if self.link.peer.is_ipv4() {
+            TcpSocket::new_v4()?
+        } else {
+            TcpSocket::new_v6()?
+        };
+        if self.link.source.is_some() {
+            socket.bind(self.link.local())?;
+        }
+        let stream = socket.connect(self.link.peer).await?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    }
+}
+
+impl TlsHandshaker {
+    /// Performs the handshake. If it fails, no query has been sent.
+    async fn run(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, StepError> {
+        let name = self.proof.server_name.clone();
+        let stream = self
+            .proof
+            .connector
+            .connect(name, stream)
+            .await
+            .map_err(tls_error)?;
+        let kind = stream.get_ref().1.handshake_kind();
+        self.metrics.count(kind == Some(HandshakeKind::Resumed));
+        Ok(stream)
+    }
+}
+
+fn dial_error(error: io::Error) -> StepError {
+    StepError::new(ExchangeStep::Dial, error.into())
+}
+
+/// Converts a failed handshake into an error, extracting the TLS cause if there is one.
+fn tls_error(error: io::Error) -> StepError {
+    let refused = error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+        .map(|error| ExchangeErrorKind::Tls(Arc::new(error.clone())));
+    let cause = match refused {
+        Some(cause) => cause,
+        None if error.kind() == io::ErrorKind::UnexpectedEof => ExchangeErrorKind::Closed,
+        None => error.into(),
+    };
+    StepError::new(ExchangeStep::Dial, cause)
+}

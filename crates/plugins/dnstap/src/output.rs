@@ -1,0 +1,297 @@
+//! Buffered dnstap outputs: a bounded buffer for each destination, and the task that drains it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::mem;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
+use std::time::Duration;
+
+use portolan_client::Backoff;
+use portolan_client::ServerEndpoint;
+use portolan_problems::ProblemReporter;
+use prometheus::IntCounter;
+use prometheus::Registry;
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
+use tokio_util::task::TaskTracker;
+
+use crate::file::FrameFile;
+use crate::frame::ControlFrame;
+use crate::problems::DNSTAP_FAILS;
+use crate::problems::dnstap_fails;
+use crate::socket::CollectorConnection;
+
+/// The registry of the process's dnstap outputs. Server blocks and reloads that name the same
+/// destination share one output.
+#[derive(Debug)]
+pub struct DnstapOutputs {
+    /// The outputs in use, by destination name.
+    open: BTreeMap<String, Weak<DnstapOutput>>,
+    /// `portolan_dnstap_dropped_total`
+    dropped: IntCounter,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+}
+
+/// A handle for queueing dnstap frames to one destination. Dropping it ends the stream.
+#[derive(Debug)]
+pub struct DnstapOutput {
+    buffer: Arc<FrameBuffer>,
+    /// Stops the writer task when dropped.
+    _stop: DropGuard,
+}
+
+/// The socket or file that dnstap frames are written to.
+#[derive(Clone, Debug)]
+pub enum DnstapDestination {
+    /// A collector that listens on a socket.
+    Socket(ServerEndpoint),
+    /// A file.
+    File(PathBuf),
+}
+
+/// The queue of frames between the query path and the writer task.
+#[derive(Debug)]
+struct FrameBuffer {
+    batch: Mutex<FrameBatch>,
+    /// Wakes the writer task when frames are added.
+    filled: Notify,
+    /// Counts the exchanges that were dropped.
+    dropped: IntCounter,
+}
+
+/// Encoded frames that are written in one call.
+#[derive(Debug, Default)]
+struct FrameBatch {
+    frames: Vec<u8>,
+    /// The number of exchanges in `frames`.
+    exchanges: u64,
+}
+
+/// The task that writes buffered frames to one dnstap destination.
+struct DnstapWriter {
+    /// The destination's name in logs.
+    name: String,
+    buffer: Arc<FrameBuffer>,
+    is_failing: bool,
+    /// Holds the problem while the destination is failing.
+    reporter: ProblemReporter,
+    stop: CancellationToken,
+}
+
+impl DnstapOutputs {
+    /// Creates an empty registry.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the metric is already registered.
+    pub fn new(
+        registry: &Registry,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> prometheus::Result<Self> {
+        let dropped = IntCounter::new(
+            "portolan_dnstap_dropped_total",
+            "Queries that were not written to a dnstap destination.",
+        )?;
+        registry.register(Box::new(dropped.clone()))?;
+        Ok(Self {
+            open: BTreeMap::new(),
+            dropped,
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        })
+    }
+
+    /// Returns the output for the destination `name`, starting it if needed. A file is opened
+    /// immediately, while the process may still be root; a collector is connected in the
+    /// background.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file cannot be opened.
+    pub fn open(
+        &mut self,
+        name: &str,
+        destination: DnstapDestination,
+    ) -> io::Result<Arc<DnstapOutput>> {
+        self.open.retain(|_, output| output.strong_count() > 0);
+        if let Some(output) = self.open.get(name).and_then(Weak::upgrade) {
+            return Ok(output);
+        }
+        let buffer = Arc::new(FrameBuffer {
+            batch: Mutex::default(),
+            filled: Notify::new(),
+            dropped: self.dropped.clone(),
+        });
+        let stop = self.stop.child_token();
+        let writer = DnstapWriter {
+            name: name.to_owned(),
+            buffer: Arc::clone(&buffer),
+            is_failing: false,
+            reporter: ProblemReporter::new(),
+            stop: stop.clone(),
+        };
+        match destination {
+            DnstapDestination::File(path) => {
+                self.tasks.spawn(writer.run_file(FrameFile::open(&path)?))
+            }
+            DnstapDestination::Socket(address) => self.tasks.spawn(writer.run_socket(address)),
+        };
+        let output = Arc::new(DnstapOutput {
+            buffer,
+            _stop: stop.drop_guard(),
+        });
+        self.open.insert(name.to_owned(), Arc::downgrade(&output));
+        Ok(output)
+    }
+}
+
+impl DnstapOutput {
+    /// Queues the frames of one exchange. They are dropped if the buffer would exceed `capacity`
+    /// bytes.
+    pub fn send(&self, frames: &[u8], capacity: usize) {
+        let mut batch = self.buffer.lock();
+        if batch.frames.len() + frames.len() > capacity {
+            return self.buffer.dropped.inc();
+        }
+        batch.frames.extend(frames);
+        batch.exchanges += 1;
+        drop(batch);
+        self.buffer.filled.notify_one();
+    }
+}
+
+impl FrameBuffer {
+    /// Locks the batch, ignoring poisoning: a panic cannot leave it inconsistent.
+    fn lock(&self) -> MutexGuard<'_, FrameBatch> {
+        self.batch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl DnstapWriter {
+    /// Writes to a file until the task is cancelled.
+    async fn run_file(mut self, mut file: FrameFile) {
+        while let Some(FrameBatch { frames, exchanges }) = self.next().await {
+            let Ok((written, back)) = spawn_blocking(move || (file.write(&frames), file)).await
+            else {
+                return;
+            };
+            file = back;
+            if let Err(error) = self.record_write(written, exchanges) {
+                self.report(true, &error);
+            }
+        }
+        // Ignore errors, because readers cope with a missing STOP.
+        drop(spawn_blocking(move || file.write(&ControlFrame::Stop.encode())).await);
+    }
+
+    /// Writes to a collector until the task is cancelled, reconnecting with backoff.
+    async fn run_socket(mut self, address: ServerEndpoint) {
+        let stop = self.stop.clone();
+        let mut backoff = Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
+        let writing = async {
+            while let Err(error) = self.stream(&address).await {
+                if !self.is_failing {
+                    backoff.reset();
+                }
+                self.report(false, &error);
+                sleep(backoff.next(rand::random())).await;
+            }
+        };
+        let ended = async {
+            stop.cancelled().await;
+            sleep(SHUTDOWN_GRACE).await;
+        };
+        tokio::select! {
+            () = writing => {}
+            () = ended => {}
+        }
+    }
+
+    /// Connects once and writes frames until an error occurs or the task is cancelled.
+    async fn stream(&mut self, address: &ServerEndpoint) -> io::Result<()> {
+        let mut collector = CollectorConnection::connect(address).await?;
+        let mut settled = pin!(sleep(RECOVERY_DELAY));
+        loop {
+            let batch = tokio::select! {
+                biased;
+                error = collector.closed() => return Err(error),
+                batch = self.next() => batch,
+                () = &mut settled, if self.is_failing => {
+                    self.recovered();
+                    continue;
+                }
+            };
+            let Some(batch) = batch else {
+                // Some collectors close the connection without a FINISH.
+                drop(collector.finish().await);
+                return Ok(());
+            };
+            self.record_write(collector.write(&batch.frames).await, batch.exchanges)?;
+        }
+    }
+
+    /// Waits for the next batch. Returns `None` once the buffer is empty and the task is cancelled.
+    /// Cancel safe.
+    async fn next(&self) -> Option<FrameBatch> {
+        loop {
+            let is_stopped = self.stop.is_cancelled();
+            let batch = mem::take(&mut *self.buffer.lock());
+            if batch.exchanges > 0 {
+                return Some(batch);
+            }
+            if is_stopped {
+                return None;
+            }
+            self.stop
+                .run_until_cancelled(self.buffer.filled.notified())
+                .await;
+        }
+    }
+
+    /// Records the result of writing a batch: clears the problem on success, and counts the
+    /// exchanges as dropped on failure.
+    fn record_write(&mut self, written: io::Result<()>, exchanges: u64) -> io::Result<()> {
+        match written {
+            Ok(()) => self.recovered(),
+            Err(_) => self.buffer.dropped.inc_by(exchanges),
+        }
+        written
+    }
+
+    fn report(&mut self, is_file: bool, error: &io::Error) {
+        self.is_failing = true;
+        self.reporter.raise_with(dnstap_fails(&self.name, is_file, error), |problem| {
+            let (problem, hint) = (problem.kind.code, &problem.remedy);
+            tracing::warn!(plugin = "dnstap", to = self.name, %error, problem, hint, "cannot write dnstap");
+        });
+    }
+
+    fn recovered(&mut self) {
+        if mem::take(&mut self.is_failing) {
+            self.reporter.clear(DNSTAP_FAILS, &self.name);
+        }
+    }
+}
+
+/// The time after which an idle connection is treated as working again.
+const RECOVERY_DELAY: Duration = Duration::from_secs(1);
+
+/// The delay before the first reconnect.
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The maximum delay between reconnects.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// The time allowed for sending the last frames at shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);

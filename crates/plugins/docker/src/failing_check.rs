@@ -1,0 +1,28 @@
+//! A failing health check, as it is reported to users.
+
+use std::net::IpAddr;
+use std::sync::Weak;
+
+use portolan_health::HealthProbe;
+use portolan_table::RecordSource;
+
+/// An address of a container that fails its check.
+#[derive(Clone, Debug)]
+pub struct FailingCheck {
+    /// The container.
+    pub source: RecordSource,
+    /// The container's name, escaped for display.
+    pub name: String,
+    /// The address that is probed.
+    pub address: IpAddr,
+    pub(crate) probe: Weak<HealthProbe>,
+}
+
+impl FailingCheck {
+    /// Describes the check and the cause of its last failure. Returns `None` if the check has since
+    /// passed or been removed.
+    pub fn cause(&self) -> Option<String> {
+        let probe = self.probe.upgrade()?;
+        Some(format!("{}: {}", probe.check(), probe.cause()?))
+    }
+}

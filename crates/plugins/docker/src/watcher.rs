@@ -1,0 +1,280 @@
+//! The reconnect loop for one engine.
+//!
+//! A failed connection is retried after 1 s, doubling up to 10 s, or as soon as the engine's socket
+//! is recreated. Meanwhile the linger times of stopped containers keep running, and all other
+//! records stay.
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use portolan_client::Backoff;
+use portolan_problems::ProblemReporter;
+use portolan_table::SourceChange;
+use portolan_target::PublicAddresses;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::checks::ContainerChecks;
+use crate::clock::now;
+use crate::clock::sleep_until;
+use crate::config::DockerConfig;
+use crate::error::EngineError;
+use crate::explain::ExplainReceiver;
+use crate::inventory::ContainerInventory;
+use crate::inventory::InventoryActions;
+use crate::outage::OutageReporter;
+use crate::problems::INSPECTION_FAILS;
+use crate::problems::SWARM_FAILS;
+use crate::sink::OutputSink;
+use crate::sink::TableClosed;
+use crate::socket_watch::SocketWatch;
+
+const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);
+
+const MAX_RECONNECT_DELAY: Duration = Duration::from_secs(10);
+
+/// The reconnect delay while the engine is probably starting.
+const QUICK_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// The time for which the engine is assumed to be starting after a new socket appears or a
+/// connection is lost.
+const QUICK_RETRY_WINDOW: Duration = Duration::from_secs(2);
+
+/// The time that a connection must have lasted for its loss to suggest an engine restart.
+const MIN_STABLE_DURATION: Duration = Duration::from_secs(10);
+
+/// The task state that follows one engine across reconnects.
+pub(crate) struct EngineWatcher {
+    pub(crate) config: Arc<DockerConfig>,
+    pub(crate) host_ips: watch::Receiver<Vec<IpAddr>>,
+    pub(crate) public: watch::Receiver<PublicAddresses>,
+    /// The health checks of containers.
+    pub(crate) checks: ContainerChecks,
+    pub(crate) inventory: ContainerInventory,
+    pub(crate) sink: OutputSink,
+    /// Reports that the engine is unreachable.
+    pub(crate) outage: OutageReporter,
+    /// Reports the requests that fail on a connection that otherwise works.
+    pub(crate) reporter: ProblemReporter,
+    /// Incoming requests from the explainer.
+    pub(crate) explain_requests: ExplainReceiver,
+    /// Tracks connection tasks, so that shutdown can wait for them.
+    pub(crate) tracker: TaskTracker,
+    pub(crate) cancel: CancellationToken,
+    /// The time at which the current connection first synced.
+    pub(crate) synced_at: Option<Instant>,
+    /// Whether any connection has synced.
+    pub(crate) was_synced: bool,
+    /// Whether the first sync waits for inspections.
+    pub(crate) awaits_inspections: bool,
+    /// Whether the first sync waits for the services of the swarm.
+    pub(crate) awaits_services: bool,
+    /// The engine's version, if it reports one.
+    pub(crate) version: Option<String>,
+    backoff: Backoff,
+    /// The time until which reconnects use the short delay.
+    quick_until: Option<Instant>,
+}
+
+/// The reason why a connection to the engine ended.
+#[derive(Debug)]
+pub(crate) enum SessionEnd {
+    /// The server is shutting down, or the table's channel is closed.
+    Stopped,
+    /// The connection failed with this error.
+    Lost(EngineError),
+}
+
+impl EngineWatcher {
+    pub(crate) fn new(
+        config: Arc<DockerConfig>,
+        sink: OutputSink,
+        explain_requests: ExplainReceiver,
+        tracker: TaskTracker,
+        cancel: CancellationToken,
+    ) -> Self {
+        Self {
+            explain_requests,
+            awaits_services: config.swarm,
+            host_ips: config.host_ips.clone(),
+            public: config.public.clone(),
+            checks: ContainerChecks::new(&config),
+            inventory: ContainerInventory::new(Arc::clone(&config)),
+            config,
+            sink,
+            outage: OutageReporter::default(),
+            reporter: ProblemReporter::new(),
+            tracker,
+            cancel,
+            synced_at: None,
+            was_synced: false,
+            awaits_inspections: false,
+            version: None,
+            backoff: Backoff::new(MIN_RECONNECT_DELAY, MAX_RECONNECT_DELAY),
+            quick_until: None,
+        }
+    }
+
+    /// Runs until shutdown.
+    pub(crate) async fn run(mut self) {
+        let mut watch = None;
+        loop {
+            if let Some(watch) = &mut watch {
+                SocketWatch::mark_seen(watch);
+            }
+            let result: Result<Infallible, SessionEnd> = Box::pin(self.session(&mut watch)).await;
+            let error = match result {
+                Err(SessionEnd::Lost(error)) => error,
+                Err(SessionEnd::Stopped) => return,
+                Ok(never) => match never {},
+            };
+            self.on_connection_lost(&error);
+            if watch.is_none() {
+                watch = self.config.endpoint.socket_path().map(SocketWatch::new);
+            }
+            if self.wait_to_retry(watch.as_mut()).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Handles a lost connection or a failed attempt to connect.
+    fn on_connection_lost(&mut self, error: &EngineError) {
+        if let Some(since) = self.synced_at.take() {
+            self.backoff.reset();
+            if now().saturating_duration_since(since) >= MIN_STABLE_DURATION {
+                self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
+            }
+        }
+        self.sink.update_gauges(false, &self.inventory);
+        self.report_failure(error);
+        for kind in [INSPECTION_FAILS, SWARM_FAILS] {
+            self.reporter.retain(kind, |_| false);
+        }
+    }
+
+    /// Counts a failure, and reports it unless it is already reported.
+    pub(crate) fn report_failure(&mut self, error: &EngineError) {
+        self.sink.count_error();
+        self.outage
+            .failed(error, &self.config.endpoint, self.was_synced, now());
+        self.sink.first_attempt_failed();
+    }
+
+    /// Waits until another attempt is due.
+    async fn wait_to_retry(&mut self, watch: Option<&mut SocketWatch>) -> Result<(), SessionEnd> {
+        // Quick retries are pointless without a socket file.
+        let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
+        let is_quick = socket_exists && self.quick_until.is_some_and(|until| now() < until);
+        let delay = if is_quick {
+            QUICK_RETRY_DELAY
+        } else {
+            self.backoff.next(rand::random::<f64>())
+        };
+        let appeared = async {
+            match watch {
+                Some(watch) => watch.appeared().await,
+                None => std::future::pending().await,
+            }
+        };
+        let appeared = self
+            .drive(tokio::time::timeout(delay, appeared))
+            .await?
+            .is_ok();
+        if appeared {
+            self.quick_until = Some(now() + QUICK_RETRY_WINDOW);
+            self.backoff.reset();
+        }
+        Ok(())
+    }
+
+    /// Awaits `future` while still handling timers, health checks, host address changes and explain
+    /// requests.
+    pub(crate) async fn drive<F: Future>(&mut self, future: F) -> Result<F::Output, SessionEnd> {
+        let mut future = pin!(future);
+        loop {
+            tokio::select! {
+                biased;
+                () = self.cancel.cancelled() => return Err(SessionEnd::Stopped),
+                () = sleep_until(self.inventory.poll_timeout()) => {
+                    let mut actions = self.inventory.handle_timeout(now());
+                    self.sink.send_desired(&mut actions.desired);
+                    // Requests for inspections and lists are dropped here; the next connection
+                    // repeats them.
+                    self.send(actions.changes).await?;
+                    self.sink.log_notices(self.inventory.filter_notices(actions.notices), false);
+                    self.sink.update_gauges(false, &self.inventory);
+                }
+                changes = self.checks.changed() => self.send_checked(changes).await?,
+                host_ips = host_ips_changed(&mut self.host_ips, &mut self.public) => {
+                    let mut actions = self.inventory.handle_host_ips(host_ips);
+                    self.sink.send_desired(&mut actions.desired);
+                    self.send(actions.changes).await?;
+                }
+                request = self.explain_requests.next() => request.answer(&self.inventory),
+                output = &mut future => return Ok(output),
+            }
+        }
+    }
+
+    pub(crate) async fn send(&mut self, mut changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
+        self.checks.apply(&mut changes, &self.inventory);
+        self.send_checked(changes).await
+    }
+
+    /// Sends the desired records and table changes that complete the first sync.
+    pub(crate) async fn send_first(
+        &mut self,
+        actions: &mut InventoryActions,
+    ) -> Result<(), SessionEnd> {
+        self.sink.send_desired(&mut actions.desired);
+        let mut changes = std::mem::take(&mut actions.changes);
+        self.checks.apply(&mut changes, &self.inventory);
+        tokio::select! {
+            biased;
+            () = self.cancel.cancelled() => Err(SessionEnd::Stopped),
+            sent = self.sink.send_first(changes) => Ok(sent?),
+        }
+    }
+
+    /// Sends changes to the table that already reflect the results of health checks.
+    pub(crate) async fn send_checked(&self, changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
+        tokio::select! {
+            biased;
+            () = self.cancel.cancelled() => Err(SessionEnd::Stopped),
+            sent = self.sink.send(changes) => Ok(sent?),
+        }
+    }
+}
+
+impl From<TableClosed> for SessionEnd {
+    fn from(_: TableClosed) -> Self {
+        Self::Stopped
+    }
+}
+
+impl From<EngineError> for SessionEnd {
+    fn from(error: EngineError) -> Self {
+        Self::Lost(error)
+    }
+}
+
+/// Waits until the host or public addresses change and returns the host addresses. Never returns if
+/// both senders are gone. Cancel safe.
+pub(crate) async fn host_ips_changed(
+    host_ips: &mut watch::Receiver<Vec<IpAddr>>,
+    public: &mut watch::Receiver<PublicAddresses>,
+) -> Vec<IpAddr> {
+    tokio::select! {
+        Ok(()) = host_ips.changed() => {}
+        Ok(()) = public.changed() => {}
+        else => std::future::pending().await,
+    }
+    host_ips.borrow_and_update().clone()
+}

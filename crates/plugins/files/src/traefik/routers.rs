@@ -1,0 +1,334 @@
+//! Extracts the host names from the routers of one Traefik file.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::collections::HashSet;
+
+use portolan_gotemplate::Template;
+use portolan_gotemplate::TemplateError;
+use portolan_gotemplate::UnresolvedValue;
+use portolan_gotemplate::UnresolvedValues;
+use portolan_gotemplate::is_marker;
+use portolan_proto::Name;
+use portolan_traefik_rule::InvalidHostName;
+use portolan_traefik_rule::RouterRule;
+use portolan_traefik_rule::RuleError;
+use portolan_yaml::TooComplexError;
+use portolan_yaml::YamlDocument;
+use portolan_yaml::YamlError;
+
+use super::config::EnvVariables;
+
+/// The host names and diagnostics from the routers of one Traefik file.
+#[derive(Debug, Default)]
+pub(crate) struct ParsedRouters {
+    /// The host names in file order, without duplicates.
+    pub(crate) names: Vec<Name>,
+    /// The unset variables, with the number of routers skipped because of each.
+    pub(crate) missing_variables: BTreeMap<String, usize>,
+    /// The unsupported template functions, with the number of routers skipped because of each.
+    pub(crate) unknown_functions: BTreeMap<String, usize>,
+    /// The first [`MAX_REPORTED`] skipped routers for each unset variable and unsupported function.
+    pub(crate) skipped_routers: BTreeMap<String, Vec<String>>,
+    /// The number of routers that were skipped or contain an invalid name.
+    pub(crate) bad_count: usize,
+    /// The first [`MAX_REPORTED`] bad routers, except those in `skipped_routers`.
+    pub(crate) bad_routers: Vec<BadRouter>,
+    /// Whether a router matches host names by a regular expression.
+    pub(crate) has_pattern: bool,
+    /// The first router whose rule contains the searched name, truncated for logging.
+    pub(crate) found: Option<String>,
+}
+
+/// A Traefik router that was skipped, wholly or in part.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct BadRouter {
+    /// The router's name, truncated for logging.
+    pub(crate) router: String,
+    pub(crate) error: RouterError,
+}
+
+/// The reason why a Traefik router is skipped, wholly or in part.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum RouterError {
+    /// The router's rule cannot be parsed.
+    #[error("{0}")]
+    Rule(#[from] RuleError),
+    /// One name in the rule is invalid; the others are still served.
+    #[error("bad name: {0}")]
+    Name(InvalidHostName),
+    /// The router is outside the sections that Traefik reads.
+    #[error("the key {0:?} is at the top level, where Traefik does not look for routers")]
+    TopLevel(String),
+}
+
+/// The reason why a Traefik file cannot be parsed at all.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TraefikFileError {
+    /// The file is not valid UTF-8.
+    #[error("line {line}: not valid UTF-8: save the file in that encoding")]
+    NotUtf8 {
+        /// The line number, starting at 1.
+        line: usize,
+    },
+    /// The file is not a valid Go template.
+    #[error("{0}")]
+    Template(#[from] TemplateError),
+    /// The rendered file is not valid YAML.
+    #[error("{0}")]
+    Yaml(#[from] YamlError),
+    /// The rendered file is not valid TOML.
+    #[error("line {line}: {message}")]
+    Toml {
+        /// The line number, starting at 1.
+        line: usize,
+        /// The parser's error message.
+        message: String,
+    },
+}
+
+/// Parses a Traefik file, as TOML or YAML depending on the extension of `path`.
+pub(crate) fn parse(
+    path: &str,
+    text: &[u8],
+    variables: &EnvVariables,
+) -> Result<ParsedRouters, TraefikFileError> {
+    parse_for(path, text, variables, None)
+}
+
+/// Parses a Traefik file, and also records the first router whose rule contains `sought`.
+pub(crate) fn parse_for(
+    path: &str,
+    text: &[u8],
+    variables: &EnvVariables,
+    sought: Option<&Name>,
+) -> Result<ParsedRouters, TraefikFileError> {
+    let text = str::from_utf8(text).map_err(|error| TraefikFileError::NotUtf8 {
+        line: line_at(text, error.valid_up_to()),
+    })?;
+    // This is the only data that Traefik passes to its templates.
+    let data = false.into();
+    let env = |name: &str| variables.get(name).cloned();
+    let rendered = Template::parse(text)?.render(&data, &env)?;
+    let text = without_lone_gaps(&rendered.text);
+    let mut reader = RouterCollector {
+        parsed: ParsedRouters::default(),
+        gaps: &rendered.gaps,
+        seen: HashSet::new(),
+        rules: HashSet::new(),
+        sought,
+    };
+    for gap in rendered.gaps.iter() {
+        if let UnresolvedValue::Unknown(function) = gap {
+            reader.parsed.unknown_functions.insert(excerpt(function), 0);
+        }
+    }
+    let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
+    if extension.eq_ignore_ascii_case("toml") {
+        read_toml(&text, &mut reader)?;
+    } else {
+        read_yaml(&portolan_yaml::parse(&text)?, &mut reader).map_err(YamlError::from)?;
+    }
+    Ok(reader.parsed)
+}
+
+/// A collector of the names and errors from the routers of one file.
+struct RouterCollector<'g> {
+    parsed: ParsedRouters,
+    /// The parts of the template that could not be rendered.
+    gaps: &'g UnresolvedValues,
+    seen: HashSet<Name>,
+    rules: HashSet<String>,
+    /// The name whose router is searched for, if any.
+    sought: Option<&'g Name>,
+}
+
+impl RouterCollector<'_> {
+    /// Parses the rule of a router, and collects its names or its error.
+    fn router(&mut self, router: &str, rule: &str) {
+        self.rules.insert(rule.to_owned());
+        if let Some(gap) = self.gaps.first_in(rule) {
+            let routers = match gap {
+                UnresolvedValue::Unset(variable) => {
+                    self.parsed.missing_variables.entry(excerpt(variable))
+                }
+                UnresolvedValue::Unknown(function) => {
+                    self.parsed.unknown_functions.entry(excerpt(function))
+                }
+            };
+            let named = self
+                .parsed
+                .skipped_routers
+                .entry(routers.key().clone())
+                .or_default();
+            if named.len() < MAX_REPORTED {
+                named.push(excerpt(router));
+            }
+            *routers.or_default() += 1;
+            self.parsed.bad_count += 1;
+            return;
+        }
+        match RouterRule::parse(rule) {
+            Ok(rule) => {
+                self.parsed.has_pattern |= rule.has_pattern;
+                for name in rule.names {
+                    if self.sought == Some(&name) {
+                        self.parsed.found.get_or_insert_with(|| excerpt(router));
+                    }
+                    if self.seen.insert(name.clone()) {
+                        self.parsed.names.push(name);
+                    }
+                }
+                for bad in rule.bad_names {
+                    self.report(router, RouterError::Name(bad));
+                }
+            }
+            Err(error) => self.report(router, error.into()),
+        }
+    }
+
+    /// Reports a router that is at or below the top-level `key`, unless it serves as a YAML anchor.
+    fn misplaced(&mut self, key: &str, router: &str, rule: &str) {
+        if !key.starts_with("x-") && !key.starts_with('.') && !self.rules.contains(rule) {
+            self.report(router, RouterError::TopLevel(excerpt(key)));
+        }
+    }
+
+    /// Counts a bad router, and keeps its details if it is among the first `MAX_REPORTED`.
+    fn report(&mut self, router: &str, error: RouterError) {
+        self.parsed.bad_count += 1;
+        if self.parsed.bad_routers.len() < MAX_REPORTED {
+            let router = excerpt(router);
+            self.parsed.bad_routers.push(BadRouter { router, error });
+        }
+    }
+}
+
+/// Collects the routers of a YAML document.
+fn read_yaml(
+    document: &YamlDocument<'_>,
+    reader: &mut RouterCollector<'_>,
+) -> Result<(), TooComplexError> {
+    let Some(root) = document.root() else {
+        return Ok(());
+    };
+    for section in SECTIONS {
+        let Some(section) = document.value(root, section)? else {
+            continue;
+        };
+        let Some(routers) = document.value(section, "routers")? else {
+            continue;
+        };
+        for (name, router) in document.entries(routers)? {
+            let rule = document.value(router, "rule")?;
+            if let Some(rule) = rule.and_then(|rule| document.text(rule)) {
+                reader.router(name, rule);
+            }
+        }
+    }
+    // This is only a hint, so it must not fail a file that is close to the limit of complexity.
+    let rule_of = |router| document.text(document.value(router, "rule").ok()??);
+    for (key, value) in document.entries(root).unwrap_or_default() {
+        let routers = match is_routers_key(key) {
+            true => document.entries(value).unwrap_or_default(),
+            false => vec![(key, value)],
+        };
+        for (name, router) in routers {
+            if let Some(rule) = rule_of(router) {
+                reader.misplaced(key, name, rule);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Parses a TOML text and collects its routers.
+fn read_toml(text: &str, reader: &mut RouterCollector<'_>) -> Result<(), TraefikFileError> {
+    let root: toml::Table = text.parse().map_err(|error: toml::de::Error| {
+        let start = error.span().map_or(0, |span| span.start);
+        let line = line_at(text.as_bytes(), start);
+        let odd = text.lines().nth(line.saturating_sub(1));
+        let odd = odd.and_then(portolan_text::paste_error_hint);
+        let odd = odd.map_or_else(String::new, |odd| format!(" ({odd})"));
+        let message = format!("{}{odd}", error.message());
+        TraefikFileError::Toml { line, message }
+    })?;
+    for section in SECTIONS {
+        let section = get_ignore_case(&root, section).and_then(toml::Value::as_table);
+        let routers = section.and_then(|section| get_ignore_case(section, "routers")?.as_table());
+        for (name, router) in routers.into_iter().flatten() {
+            if let Some(rule) = toml_rule(router) {
+                reader.router(name, rule);
+            }
+        }
+    }
+    for (key, value) in &root {
+        let routers = match value.as_table().filter(|_| is_routers_key(key)) {
+            Some(routers) => routers.iter().collect(),
+            None => vec![(key, value)],
+        };
+        for (name, router) in routers {
+            if let Some(rule) = toml_rule(router) {
+                reader.misplaced(key, name, rule);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn toml_rule(router: &toml::Value) -> Option<&str> {
+    get_ignore_case(router.as_table()?, "rule")?.as_str()
+}
+
+/// Returns whether a key is `routers`, or a dotted form such as `http.routers`.
+fn is_routers_key(key: &str) -> bool {
+    let last = key.rsplit('.').next();
+    last.is_some_and(|last| last.eq_ignore_ascii_case("routers"))
+}
+
+/// Looks up a key without regard to case, as Traefik does.
+fn get_ignore_case<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Value> {
+    table
+        .iter()
+        .find(|(name, _)| name.eq_ignore_ascii_case(key))
+        .map(|(_, value)| value)
+}
+
+/// Blanks the lines that contain only gap markers, such as a block whose condition could not be
+/// evaluated, so that the surrounding text still parses.
+fn without_lone_gaps(text: &str) -> Cow<'_, str> {
+    if !text.contains(is_marker) {
+        return text.into();
+    }
+    let is_lone = |line: &str| line.chars().all(|c| c.is_whitespace() || is_marker(c));
+    let lines = text.split_inclusive('\n');
+    lines
+        .map(|line| if is_lone(line) { "\n" } else { line })
+        .collect()
+}
+
+/// Returns the line number, starting at 1, of a byte offset.
+fn line_at(text: &[u8], octet: usize) -> usize {
+    1 + text
+        .iter()
+        .take(octet)
+        .filter(|&&octet| octet == b'\n')
+        .count()
+}
+
+/// Truncates `text` to `MAX_EXCERPT_CHARS` characters.
+fn excerpt(text: &str) -> String {
+    text.chars().take(MAX_EXCERPT_CHARS).collect()
+}
+
+/// The top-level sections whose routers have host names.
+const SECTIONS: [&str; 2] = ["http", "tcp"];
+
+/// The maximum number of bad routers that are reported individually.
+pub(crate) const MAX_REPORTED: usize = 10;
+
+/// The maximum number of characters of a name that a message quotes.
+const MAX_EXCERPT_CHARS: usize = 48;
+
+#[cfg(test)]
+mod tests;

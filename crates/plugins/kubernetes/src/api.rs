@@ -1,0 +1,184 @@
+//! Requests to the API server: paginated lists, and the start of watches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::header::ACCEPT;
+use hyper::header::AUTHORIZATION;
+use hyper::header::RETRY_AFTER;
+use hyper::header::USER_AGENT;
+use portolan_client::BodyLines;
+use portolan_client::HttpClient;
+use portolan_client::HttpError;
+use portolan_client::read_body;
+use portolan_text::percent_encoded;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::access::ClusterAccess;
+use crate::json;
+use crate::kind::ResourceKind;
+use crate::object::KubeObject;
+use crate::object::ObjectSet;
+use crate::retry::ApiRequestError;
+
+/// An HTTP client for list and watch requests to one Kubernetes API server.
+pub(crate) struct ApiServerClient {
+    pub(crate) access: ClusterAccess,
+    /// The keys of the labels and annotations to keep. A key that ends in `/` is a prefix.
+    pub(crate) keys: Vec<String>,
+    /// The tracker for connection and watcher tasks.
+    pub(crate) tasks: TaskTracker,
+    /// The token that cancels these tasks.
+    pub(crate) stop: CancellationToken,
+}
+
+/// The result of listing all objects of an API path.
+#[derive(Default)]
+pub(crate) struct ListResponse {
+    pub(crate) objects: ObjectSet,
+    /// The resource version from which a watch continues.
+    pub(crate) revision: String,
+    /// Whether some objects were dropped because of the size limits.
+    pub(crate) is_truncated: bool,
+}
+
+/// The maximum size of a watch event, in bytes.
+const MAX_LINE: usize = 4 << 20;
+
+/// The maximum size of a page, in bytes.
+const MAX_PAGE: usize = 32 << 20;
+
+/// The number of objects requested per page.
+const PAGE_SIZE: u16 = 500;
+
+/// The number of objects per page after a page has exceeded `MAX_PAGE`.
+const SMALL_PAGE_SIZE: u16 = 50;
+
+/// The maximum number of pages per list.
+const MAX_PAGES: usize = 2_048;
+
+/// The timeout for the headers of a response, and again for the body of a page.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl ApiServerClient {
+    /// Lists the objects of a path. Unchanged objects share their allocation with `known`.
+    pub(crate) async fn list(
+        &self,
+        kind: ResourceKind,
+        path: &str,
+        known: &ObjectSet,
+    ) -> Result<ListResponse, ApiRequestError> {
+        let (mut limit, mut has_expired) = (Some(PAGE_SIZE), false);
+        loop {
+            let query = limit.map(|it| format!("?limit={it}")).unwrap_or_default();
+            match self.pages(kind, &format!("{path}{query}"), known).await {
+                Err(ApiRequestError::Status(410, _)) if !has_expired => has_expired = true,
+                Err(ApiRequestError::Status(410, _)) if limit.is_some() => limit = None,
+                Err(ApiRequestError::Http(HttpError::BodyTooLarge(_)))
+                    if limit == Some(PAGE_SIZE) =>
+                {
+                    limit = Some(SMALL_PAGE_SIZE);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Starts a watch of a path from the resource version `revision`. The server ends it after
+    /// `seconds`.
+    pub(crate) async fn watch(
+        &self,
+        path: &str,
+        revision: &str,
+        seconds: u64,
+    ) -> Result<BodyLines, ApiRequestError> {
+        let since = format!(
+            "resourceVersion={}&timeoutSeconds={seconds}",
+            escaped(revision)
+        );
+        let target = format!("{path}?watch=true&allowWatchBookmarks=true&{since}");
+        Ok(BodyLines::new(Box::pin(self.get(&target)).await?, MAX_LINE))
+    }
+
+    /// Reads all pages of a list, starting with the request target `first`.
+    async fn pages(
+        &self,
+        kind: ResourceKind,
+        first: &str,
+        known: &ObjectSet,
+    ) -> Result<ListResponse, ApiRequestError> {
+        let (mut list, mut target) = (ListResponse::default(), first.to_owned());
+        for _ in 0..MAX_PAGES {
+            let body = read_body(Box::pin(self.get(&target)).await?, MAX_PAGE);
+            let text = timeout(REQUEST_TIMEOUT, body)
+                .await
+                .map_err(|_| ApiRequestError::Timeout)??;
+            let page = json::read(&text, kind, &self.keys, &mut |item| {
+                let object = KubeObject::read(kind, item);
+                let same = known.get(&object.key).filter(|it| ***it == object).cloned();
+                list.is_truncated |= list
+                    .objects
+                    .put(same.unwrap_or_else(|| Arc::new(object)))
+                    .is_none();
+            })
+            .unwrap_or_default();
+            // An unrelated 200 response must not be mistaken for an empty cluster.
+            let revision = page["metadata"]["resourceVersion"]
+                .as_str()
+                .filter(|_| page.get("items").is_some());
+            list.revision = revision
+                .ok_or(ApiRequestError::Protocol(
+                    "the response is not a list of objects",
+                ))?
+                .to_owned();
+            match page["metadata"]["continue"].as_str() {
+                Some(next) if !next.is_empty() && !list.is_truncated => {
+                    target = format!("{first}&continue={}", escaped(next));
+                }
+                _ => return Ok(list),
+            }
+        }
+        Err(ApiRequestError::Protocol("the list has too many pages"))
+    }
+
+    /// Sends a GET request. Retries once after a 401, because the credentials may just have been
+    /// rotated.
+    async fn get(&self, target: &str) -> Result<Incoming, ApiRequestError> {
+        let mut was_refused = false;
+        loop {
+            let endpoint = self
+                .access
+                .endpoint()
+                .map_err(|it| ApiRequestError::Credentials(it.to_string()))?;
+            let mut request = Request::get(endpoint.prefix + target)
+                .header(ACCEPT, "application/json")
+                .header(USER_AGENT, "portolan");
+            if let Some(authorization) = endpoint.authorization {
+                request = request.header(AUTHORIZATION, authorization);
+            }
+            let request = request.body(String::new()).map_err(HttpError::from)?;
+            let client = HttpClient::new(endpoint.address, &self.tasks, &self.stop);
+            let response = timeout(REQUEST_TIMEOUT, client.send(request))
+                .await
+                .map_err(|_| ApiRequestError::Timeout)??;
+            let wait = response
+                .headers()
+                .get(RETRY_AFTER)
+                .and_then(|it| it.to_str().ok()?.parse().ok());
+            match response.status().as_u16() {
+                200 => return Ok(response.into_body()),
+                401 if !was_refused => was_refused = true,
+                code => return Err(ApiRequestError::Status(code, wait.unwrap_or(0))),
+            }
+        }
+    }
+}
+
+/// Percent-encodes a query parameter value (RFC 3986 §2.1).
+fn escaped(text: &str) -> String {
+    percent_encoded(text, b"")
+}

@@ -1,0 +1,382 @@
+//! The runtime state of one pool: its probes, and the answer that follows from them.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use portolan_feed::DesiredRecord;
+use portolan_feed::Precedence;
+use portolan_health::HealthProbe;
+use portolan_health::HealthProber;
+use portolan_problems::ProblemReporter;
+use portolan_table::RecordRow;
+use portolan_target::AddressSource;
+use portolan_target::AddressTarget;
+use portolan_target::PeerVotes;
+use portolan_target::PoolDefinition;
+use portolan_target::PoolTarget;
+use portolan_target::PublicAddresses;
+use portolan_target::VoteTally;
+use tokio::time::Instant;
+
+use crate::answer::PoolAnswer;
+use crate::hosts::HostLookups;
+use crate::problems;
+use crate::resolved::ResolvedPool;
+use crate::resolved::SharedPool;
+use crate::resolved::resolve;
+use crate::status::HostStatus;
+use crate::status::PoolStatus;
+use crate::status::TargetState;
+use crate::status::TargetStatus;
+
+/// The runtime state of one pool: its probed targets and its current answer.
+pub(crate) struct ActivePool {
+    /// The pool as configured.
+    pub(crate) pool: Arc<PoolDefinition>,
+    pub(crate) resolved: SharedPool,
+    /// The lookups that `resolved` was made from.
+    hosts: Vec<HostStatus>,
+    /// The pool's first name, without the final dot.
+    pub(crate) name: Arc<str>,
+    pub(crate) answer: PoolAnswer,
+    /// The targets whose addresses are known.
+    targets: Vec<ProbedTarget>,
+    /// The public addresses from which `targets` was built, or `None` if it must be rebuilt.
+    public: Option<PublicAddresses>,
+    /// Whether an IPv4 address and an IPv6 address, respectively, have been published.
+    published_families: [bool; 2],
+}
+
+/// One address of a pool, with its probes and its health.
+struct ProbedTarget {
+    status: TargetStatus,
+    /// One probe for each of the pool's checks.
+    probes: Vec<Arc<HealthProbe>>,
+    /// The ID of the target in cluster votes, or `None` if it is not voted on.
+    digest: Option<u64>,
+    /// This server's vote: whether all probes pass, or `None` if they have not decided.
+    vote: Option<bool>,
+}
+
+impl ActivePool {
+    pub(crate) fn new(pool: Arc<PoolDefinition>) -> Self {
+        let name = pool
+            .names
+            .first()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        Self {
+            resolved: Arc::new(ArcSwap::new(Arc::clone(&pool))),
+            hosts: Vec::new(),
+            pool,
+            name: name.trim_end_matches('.').into(),
+            answer: PoolAnswer::default(),
+            targets: Vec::new(),
+            public: None,
+            published_families: [false; 2],
+        }
+    }
+
+    /// Applies the latest lookups of host names, and raises or clears their problems.
+    pub(crate) fn resolve(&mut self, hosts: &HostLookups, reporter: &ProblemReporter) {
+        let latest = self.pool.hosts().filter_map(|name| hosts.get(name));
+        if latest.clone().eq(&self.hosts) {
+            return;
+        }
+        self.hosts = latest.cloned().collect();
+        let ResolvedPool { pool, truncated } = resolve(&self.pool, &self.hosts);
+        self.resolved.store(Arc::new(pool));
+        self.public = None;
+        for host in self.active_hosts() {
+            let subject = problems::target_subject(&self.name, &host.name);
+            if let Some(error) = &host.error {
+                reporter.raise(problems::target_unresolved(&self.name, host, error));
+            } else {
+                reporter.clear(problems::TARGET_UNRESOLVED, &subject);
+            }
+            if truncated.contains(&host.name) {
+                reporter.raise(problems::target_truncated(&self.name, &host.name));
+            } else {
+                reporter.clear(problems::TARGET_TRUNCATED, &subject);
+            }
+        }
+    }
+
+    /// Returns the lookups of the host names that are not switched off.
+    fn active_hosts(&self) -> impl Iterator<Item = &HostStatus> {
+        let active = self.pool.targets.iter().filter(|it| !it.is_off);
+        active.filter_map(|it| self.lookup(it.source.host()?))
+    }
+
+    fn lookup(&self, name: &str) -> Option<&HostStatus> {
+        self.hosts.iter().find(|it| *it.name == *name)
+    }
+
+    /// Updates the targets and the answer from the probes, votes and public addresses. Returns
+    /// whether the rows may have changed.
+    pub(crate) fn update(
+        &mut self,
+        prober: &HealthProber,
+        public: &PublicAddresses,
+        count: &PeerVotes,
+        reporter: &ProblemReporter,
+        now: Instant,
+    ) -> bool {
+        let before = self.public.replace(*public);
+        let is_new = before.is_none_or(|before| before != *public && self.pool.is_public());
+        if is_new {
+            let targets = self.probe(prober, public);
+            for old in std::mem::replace(&mut self.targets, targets) {
+                let address = old.status.address;
+                if self.targets.iter().all(|it| it.status.address != address) {
+                    let subject = problems::target_subject(&self.name, address);
+                    reporter.clear(problems::TARGET_DOWN, &subject);
+                }
+            }
+        }
+        let mut has_changed = is_new || self.answer.short_until.is_some_and(|until| until <= now);
+        for target in &mut self.targets {
+            let before = target.status;
+            target.update(count, self.pool.agree);
+            has_changed |= before != target.status;
+            if is_new || before != target.status {
+                target.report(&self.name, (!is_new).then_some(before.state), reporter);
+            }
+        }
+        if !has_changed {
+            return false;
+        }
+        let targets: Vec<_> = self.targets.iter().map(|it| it.status).collect();
+        let next = self.answer.next(&self.pool, &targets, public, now);
+        let before = std::mem::replace(&mut self.answer, next);
+        self.report(before.is_all_down, reporter);
+        before != self.answer || is_new
+    }
+
+    /// Raises or clears the problems of the whole pool.
+    fn report(&self, was_all_down: bool, reporter: &ProblemReporter) {
+        let pool = &*self.name;
+        if self.answer.is_all_down {
+            reporter.raise_with(problems::all_down(&self.status()), |problem| {
+                if !was_all_down {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    tracing::warn!(plugin = "pool", pool, answer = ?self.answer.addresses, problem, hint, "all targets are down");
+                }
+            });
+        } else if was_all_down {
+            reporter.clear(problems::ALL_DOWN, pool);
+        }
+        if self.targets.is_empty() && self.pool.is_public() {
+            // This is normal during the first round of wan-address, which logs its own failures.
+            reporter.raise_with(problems::no_address(pool), |_| {});
+        } else if self.pool.is_public() {
+            reporter.clear(problems::NO_PUBLIC_ADDRESS, pool);
+        }
+    }
+
+    /// Returns the pool's rows for the record table.
+    pub(crate) fn rows(&self) -> Vec<RecordRow> {
+        let PoolAnswer { addresses, ttl, .. } = &self.answer;
+        let mut rows = Vec::new();
+        for name in &self.pool.names {
+            rows.extend(addresses.iter().map(|&address| RecordRow {
+                owner: name.clone(),
+                rdata: address.into(),
+                ttl: *ttl,
+            }));
+            rows.extend(
+                addresses
+                    .is_empty()
+                    .then(|| RecordRow::placeholder(name.clone())),
+            );
+        }
+        rows
+    }
+
+    /// Returns the pool's desired records for publishers. A name without addresses is left
+    /// unchanged by them, so a restart does not publish a backup while the public address or a host
+    /// name is being looked up.
+    pub(crate) fn desired_records(&mut self, public: &PublicAddresses) -> Vec<DesiredRecord> {
+        let listed = || self.pool.targets.iter().filter(|it| !it.is_off);
+        let is_waiting = listed()
+            .filter(|it| it.tier == 0)
+            .any(|it| match &it.source {
+                AddressSource::Address(target) => public.resolve(&[*target]).is_empty(),
+                AddressSource::Host(name) => self.lookup(name).is_none_or(HostStatus::is_pending),
+            });
+        let addresses = if is_waiting {
+            &[]
+        } else {
+            &self.answer.addresses[..]
+        };
+        let record = |name| DesiredRecord {
+            name,
+            data: addresses.iter().map(|it| (*it).into()).collect(),
+            ttl: Some(self.pool.ttl),
+            proxied: None,
+            provider_specific: None,
+            publishers: Vec::new(),
+            precedence: Precedence::Explicit,
+        };
+        let mut wishes: Vec<DesiredRecord> = self.pool.names.iter().cloned().map(record).collect();
+        for address in addresses {
+            self.published_families[usize::from(address.is_ipv6())] = true;
+        }
+        // Once a backup has been published for the unknown family, the existing record is not a
+        // public address worth keeping.
+        let lacks_family = (public.v4.is_none() || public.v6.is_none())
+            && self.published_families.contains(&false);
+        if lacks_family && listed().any(|it| it.source.address() == Some(AddressTarget::Wan)) {
+            wishes
+                .iter_mut()
+                .for_each(DesiredRecord::mark_other_family_unknown);
+        }
+        wishes
+    }
+
+    /// Returns the pool's entries in this member's ballot.
+    pub(crate) fn votes(&self) -> impl Iterator<Item = (u64, Option<bool>)> {
+        self.targets
+            .iter()
+            .filter_map(|it| Some((it.digest?, it.vote)))
+    }
+
+    pub(crate) fn status(&self) -> PoolStatus {
+        let cause = |target: &ProbedTarget| {
+            target
+                .failure()
+                .map(|(check, cause)| format!("{check}: {cause}"))
+        };
+        PoolStatus {
+            name: Arc::clone(&self.name),
+            addresses: self.answer.addresses.clone(),
+            is_all_down: self.answer.is_all_down,
+            targets: self
+                .targets
+                .iter()
+                .map(|it| (it.status, cause(it)))
+                .collect(),
+            hosts: self.active_hosts().cloned().collect(),
+        }
+    }
+
+    /// Resolves the pool's targets to addresses and starts their probes.
+    fn probe(&self, prober: &HealthProber, public: &PublicAddresses) -> Vec<ProbedTarget> {
+        let pool = self.resolved.load();
+        let addresses = |listed: &PoolTarget| public.resolve(listed.source.address().as_slice());
+        let off = pool.targets.iter().filter(|it| it.is_off);
+        let off: Vec<IpAddr> = off.flat_map(addresses).collect();
+        let mut targets: Vec<ProbedTarget> = Vec::with_capacity(pool.targets.len());
+        for listed in &pool.targets {
+            for address in addresses(listed) {
+                if targets.iter().any(|it| it.status.address == address) {
+                    continue;
+                }
+                let is_off = off.contains(&address);
+                let checks = if is_off { &[] } else { &pool.checks[..] };
+                targets.push(ProbedTarget {
+                    status: TargetStatus {
+                        address,
+                        tier: listed.tier,
+                        state: if is_off {
+                            TargetState::Off
+                        } else {
+                            TargetState::Up
+                        },
+                        votes: VoteTally::default(),
+                        is_in_doubt: false,
+                    },
+                    probes: checks
+                        .iter()
+                        .map(|check| prober.probe(address, check, pool.timing))
+                        .collect(),
+                    digest: (pool.agree.is_some() && !checks.is_empty())
+                        .then(|| self.digest(address)),
+                    vote: None,
+                });
+            }
+        }
+        targets
+    }
+
+    /// Returns the ID of a target in cluster votes: the sum of an FNV-1a hash for each check, so
+    /// that the order of checks does not matter.
+    fn digest(&self, address: IpAddr) -> u64 {
+        let hashes = self.pool.checks.iter().map(|check| {
+            let text = format!("{} {address} {}", self.name, check.canonical());
+            text.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, octet| {
+                (hash ^ u64::from(octet)).wrapping_mul(0x0100_0000_01b3)
+            })
+        });
+        hashes.fold(0, u64::wrapping_add)
+    }
+}
+
+impl ProbedTarget {
+    /// Updates the target's state from its probes and the cluster's votes.
+    fn update(&mut self, count: &PeerVotes, agree: Option<u8>) {
+        if self.probes.is_empty() {
+            return;
+        }
+        (self.vote, self.status.is_in_doubt) = (Some(true), false);
+        for health in self.probes.iter().map(|probe| probe.health()) {
+            self.status.is_in_doubt |= health.is_transitioning();
+            if self.vote != Some(false) && health.is_up != Some(true) {
+                self.vote = health.is_up;
+            }
+        }
+        let tally = |vote| match self.digest {
+            Some(digest) => count.tally(digest, vote),
+            None => PeerVotes::default().tally(0, vote),
+        };
+        self.status.votes = tally(self.vote);
+        // An undecided member votes up, so that just after a start a partitioned member cannot
+        // decide alone.
+        self.status.state = match tally(self.vote.or(Some(true))).is_up(agree.unwrap_or(100)) {
+            Some(false) => TargetState::Down,
+            _ if self.vote.is_none() => TargetState::Unknown,
+            _ => TargetState::Up,
+        };
+    }
+
+    /// Returns the first check that fails on this server, and the cause.
+    fn failure(&self) -> Option<(String, String)> {
+        self.probes.iter().find_map(|probe| {
+            probe
+                .cause()
+                .map(|cause| (probe.check().to_string(), cause))
+        })
+    }
+
+    /// Raises or clears the target's problem. `before` is its previous state, or `None` if it has
+    /// just been created.
+    fn report(&self, pool: &str, before: Option<TargetState>, reporter: &ProblemReporter) {
+        let TargetStatus {
+            address,
+            state,
+            votes,
+            ..
+        } = self.status;
+        let was_down = before.map(|before| before == TargetState::Down);
+        let votes = || format!("{} up, {} down", votes.up, votes.down);
+        if state == TargetState::Down {
+            let failure = self.failure();
+            let problem = problems::target_down(pool, address, failure.as_ref());
+            reporter.raise_with(problem, |problem| {
+                if was_down == Some(false) {
+                    let (check, cause) = failure.unzip();
+                    let cause = cause.as_deref().unwrap_or(problems::OUTVOTED);
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    tracing::warn!(plugin = "pool", pool, %address, check, cause, votes = votes(), problem, hint, "target is down");
+                }
+            });
+        } else if was_down != Some(false) {
+            let subject = problems::target_subject(pool, address);
+            reporter.clear(problems::TARGET_DOWN, &subject);
+            if was_down == Some(true) {
+                tracing::info!(plugin = "pool", pool, %address, votes = votes(), "target is up");
+            }
+        }
+    }
+}

@@ -1,0 +1,288 @@
+//! The task that discovers the public address, and its shared state.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::OnceLock;
+use std::sync::PoisonError;
+use std::time::Duration;
+use std::time::SystemTime;
+
+use portolan_client::Backoff;
+use portolan_problems::ProblemReporter;
+use portolan_target::InterfaceAddress;
+use portolan_target::PublicAddresses;
+use portolan_target::PublicRecord;
+use portolan_target::WanSettings;
+use prometheus::Registry;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio::time::sleep_until;
+use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
+use tokio_util::task::TaskTracker;
+
+use crate::family::WanFamilyState;
+use crate::family::WanLookupResult;
+use crate::metrics::WanMetrics;
+use crate::metrics::timestamp;
+use crate::problems;
+use crate::records::RecordSyncTracker;
+use crate::round;
+
+/// A handle to the process-wide discovery of the public address, which persists across reloads.
+/// Clones share their state.
+#[derive(Clone)]
+pub struct WanMonitor(Arc<WanMonitorInner>);
+
+/// The state shared by all handles of the public address monitor.
+struct WanMonitorInner {
+    state: Mutex<WanDiscoveryState>,
+    /// Publishes the current addresses to subscribers.
+    public: watch::Sender<PublicAddresses>,
+    /// Reads the addresses of this host.
+    host: fn() -> Vec<InterfaceAddress>,
+    registry: Registry,
+    /// The metrics, registered when discovery is first configured.
+    metrics: OnceLock<WanMetrics>,
+}
+
+/// The mutable state of public address discovery.
+#[derive(Default)]
+struct WanDiscoveryState {
+    /// The settings of the running task, and a guard that cancels it when dropped.
+    task: Option<(WanSettings, DropGuard)>,
+    /// IPv4 and IPv6.
+    families: [WanFamilyState; 2],
+    /// The records that point to the public addresses.
+    records: RecordSyncTracker,
+    /// Reports the families without a quorum.
+    reporter: ProblemReporter,
+}
+
+/// The names of the address families in logs and metrics.
+const FAMILY_NAMES: [&str; 2] = ["wan4", "wan6"];
+
+/// The first retry delay after a round without a quorum. It doubles up to the interval.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+impl WanMonitor {
+    /// Creates an idle monitor. `host` lists the addresses of this host's interfaces.
+    pub fn new(host: fn() -> Vec<InterfaceAddress>, registry: &Registry) -> Self {
+        Self(Arc::new(WanMonitorInner {
+            state: Mutex::default(),
+            public: watch::Sender::default(),
+            host,
+            registry: registry.clone(),
+            metrics: OnceLock::new(),
+        }))
+    }
+
+    /// Restarts discovery if the settings have changed, keeping the known address meanwhile. `None`
+    /// stops discovery and forgets the address.
+    pub fn configure(
+        &self,
+        settings: Option<&WanSettings>,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) {
+        let mut state = self.lock();
+        if state.task.as_ref().map(|(settings, _)| settings) == settings {
+            return;
+        }
+        let metrics = self.metrics();
+        metrics.health.reset();
+        metrics.success.reset();
+        state.task = settings.map(|settings| {
+            let stop = stop.child_token();
+            tasks.spawn(
+                stop.clone()
+                    .run_until_cancelled_owned(self.clone().run(settings.clone())),
+            );
+            (settings.clone(), stop.drop_guard())
+        });
+        if settings.is_none() {
+            state.families = Default::default();
+            state.report();
+            self.announce(&mut state, 0);
+        }
+    }
+
+    /// Subscribes to changes of the public addresses.
+    pub fn public(&self) -> watch::Receiver<PublicAddresses> {
+        self.0.public.subscribe()
+    }
+
+    /// Returns the discovery state of IPv4 and IPv6, in that order.
+    pub fn families(&self) -> [WanFamilyState; 2] {
+        self.lock().families.clone()
+    }
+
+    /// Replaces the records with the public address that `holder` (this server or a publisher)
+    /// reports.
+    pub fn update_records(&self, holder: &str, records: &[PublicRecord]) {
+        if let Some(metrics) = self.0.metrics.get() {
+            let mut state = self.lock();
+            let now = Instant::now();
+            state.records.replace(holder, records, metrics, now);
+            state.records.compare(&self.0.public.borrow(), metrics, now);
+        }
+    }
+
+    /// Sets the names, with final dots, that `first_record` prefers.
+    pub fn prefer(&self, names: Vec<String>) {
+        self.lock().records.preferred = names;
+    }
+
+    /// Returns the primary record that points to `wan4`, and whether it is in sync everywhere.
+    pub fn first_record(&self) -> Option<(PublicRecord, bool)> {
+        self.lock().records.first()
+    }
+
+    /// Runs lookup rounds until the task is cancelled.
+    async fn run(self, settings: WanSettings) {
+        // Start early enough that a round ends within the interval even if a server times out.
+        let usual = settings
+            .interval
+            .saturating_sub(settings.timeout)
+            .max(settings.interval / 2);
+        let mut backoff = Backoff::new(RETRY_DELAY.min(usual), usual);
+        loop {
+            let (began, host) = (Instant::now(), (self.0.host)());
+            let answers = tokio::join!(
+                round::query_all(&settings, &host, false),
+                round::query_all(&settings, &host, true)
+            );
+            self.record_round(answers.into(), &settings, began);
+            let families = self.families();
+            let pause = if missing_quorums(&families).contains(&true) {
+                backoff.next(rand::random()).min(usual)
+            } else {
+                backoff.reset();
+                usual
+            };
+            let confirmations = families.iter().filter_map(|it| Some(it.candidate?.1));
+            let next = confirmations.fold(began + pause, Instant::min);
+            sleep_until(next).await;
+        }
+    }
+
+    /// Records the results of a round, unless the settings have changed since it began.
+    #[expect(clippy::disallowed_methods, reason = "people want to know when")]
+    fn record_round(
+        &self,
+        answers: [Vec<WanLookupResult>; 2],
+        settings: &WanSettings,
+        began: Instant,
+    ) {
+        let (mut state, metrics) = (self.lock(), self.metrics());
+        if state
+            .task
+            .as_ref()
+            .is_none_or(|(current, _)| current != settings)
+        {
+            return;
+        }
+        for ((known, answers), family) in state.families.iter_mut().zip(answers).zip(FAMILY_NAMES) {
+            let before = known.address.map(tracing::field::display);
+            known.last_round = Some(SystemTime::now());
+            if known.record_round(answers, settings.quorum, began) {
+                known.since = known.last_round;
+                metrics.changes.inc_by(before.is_some().into());
+                let address = known.address.map(tracing::field::display);
+                tracing::info!(
+                    plugin = "wan-address",
+                    family,
+                    address,
+                    before,
+                    "public address changed"
+                );
+            }
+            if known.address.is_some() || !known.answers.is_empty() {
+                metrics
+                    .health
+                    .with_label_values(&[family])
+                    .set(known.has_quorum.into());
+            }
+            if known.has_quorum {
+                metrics
+                    .success
+                    .with_label_values(&[family])
+                    .set(timestamp());
+            }
+        }
+        state.report();
+        self.announce(&mut state, settings.prefix);
+    }
+
+    /// Publishes the addresses to subscribers and metrics if they have changed.
+    fn announce(&self, state: &mut WanDiscoveryState, prefix: u8) {
+        let addresses = state.families.iter().filter_map(|it| it.address);
+        let mut public = PublicAddresses {
+            prefix,
+            ..PublicAddresses::default()
+        };
+        for address in addresses.clone() {
+            match address {
+                IpAddr::V4(v4) => public.v4 = Some(v4),
+                IpAddr::V6(v6) => public.v6 = Some(v6),
+            }
+        }
+        if self
+            .0
+            .public
+            .send_if_modified(|known| std::mem::replace(known, public) != public)
+        {
+            let metrics = self.metrics();
+            metrics.address.reset();
+            for address in addresses {
+                metrics
+                    .address
+                    .with_label_values(&[&*address.to_string()])
+                    .set(1);
+            }
+            state.records.compare(&public, metrics, Instant::now());
+        }
+    }
+
+    /// Returns the metrics, registering them on first use.
+    fn metrics(&self) -> &WanMetrics {
+        self.0.metrics.get_or_init(|| {
+            WanMetrics::register(&self.0.registry).expect("a process has one public address")
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, WanDiscoveryState> {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl WanDiscoveryState {
+    /// Raises or clears the problem of each family.
+    fn report(&self) {
+        let families = self.families.iter().zip(FAMILY_NAMES);
+        for ((known, family), lacks_quorum) in families.zip(missing_quorums(&self.families)) {
+            if !lacks_quorum {
+                self.reporter.clear(problems::NO_PUBLIC_ADDRESS, family);
+                continue;
+            }
+            let problem = problems::no_quorum(family, known);
+            self.reporter.raise_with(problem, |problem| {
+                tracing::warn!(
+                    plugin = "wan-address",
+                    family,
+                    answers = problems::summary(&known.answers),
+                    problem = problem.kind.code,
+                    hint = problem.remedy,
+                    "no quorum for the public address"
+                );
+            });
+        }
+    }
+}
+
+/// Returns, for each family, whether it unexpectedly lacks a quorum.
+fn missing_quorums([v4, v6]: &[WanFamilyState; 2]) -> [bool; 2] {
+    [v4.lacks_quorum(v6), v6.lacks_quorum(v4)]
+}
