@@ -18,7 +18,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use keys::Key;
+use keys::DnssecKeyFiles;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
@@ -45,7 +45,7 @@ const BATCH: usize = 32;
 fn main() -> anyhow::Result<()> {
     let option = |name: &str| std::env::args().skip_while(|it| it != name).nth(1);
     let binary = option("--binary").unwrap_or_else(|| env!("CARGO_BIN_EXE_portolan").to_owned());
-    let key = Key::usual()?;
+    let key = DnssecKeyFiles::recommended()?;
     let dnssec = format!("dnssec {{\nkey file {}\n}}", key.stem);
     let (plain, signed) = (
         MeasuredServer::start(&binary, "", 1_000)?,

@@ -16,9 +16,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use peer::Kind;
-use peer::Peer;
 use peer::SECRET;
+use peer::UpdateServer;
+use peer::UpdateServerKind;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
@@ -40,7 +40,7 @@ fn main() -> anyhow::Result<()> {
         2
     };
     for measure in [many_names, latency].into_iter().take(count) {
-        for kind in Kind::all() {
+        for kind in UpdateServerKind::all() {
             let directory = tempfile::tempdir()?;
             let engine = FakeDocker::start(directory.path().join("docker.sock"))?;
             println!("{kind:?}: {}", measure(&engine, &kind.start()?)?);
@@ -51,7 +51,7 @@ fn main() -> anyhow::Result<()> {
 
 /// Measures the time from a container's start to its record, and from its removal to the record's
 /// deletion.
-fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
+fn latency(engine: &FakeDocker, peer: &UpdateServer) -> anyhow::Result<String> {
     let _server = start(engine, Some(peer))?;
     let (mut starts, mut stops) = (Vec::new(), Vec::new());
     for number in 0..STARTS {
@@ -81,7 +81,7 @@ fn latency(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
 
 /// Measures the time to publish 10,000 names, and the extra memory compared with a server that only
 /// serves them.
-fn many_names(engine: &FakeDocker, peer: &Peer) -> anyhow::Result<String> {
+fn many_names(engine: &FakeDocker, peer: &UpdateServer) -> anyhow::Result<String> {
     for id in 0..200 {
         let names: Vec<_> = (0..50).map(|n| format!("n{n}-{id}.example.org")).collect();
         engine
@@ -128,7 +128,7 @@ fn container(id: &str, names: &str) -> FakeContainer {
 }
 
 /// Starts a server that publishes to `peer`, if given.
-fn start(engine: &FakeDocker, peer: Option<&Peer>) -> anyhow::Result<TestProcess> {
+fn start(engine: &FakeDocker, peer: Option<&UpdateServer>) -> anyhow::Result<TestProcess> {
     let binary = std::env::args().skip_while(|it| it != "--binary").nth(1);
     let binary = binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_portolan"));
     let lines = "owner home\nzone example.org\nkey portolan\nlinger 0s";

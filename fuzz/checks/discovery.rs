@@ -1,9 +1,9 @@
 //! Checks discovery packets: the sender has a printable name of bounded length, and encoding is
 //! lossless.
 
-use super::MAX;
-use super::Packet;
-use super::Sender;
+use super::DiscoveryPacket;
+use super::MAX_PACKET_SIZE;
+use super::PacketSender;
 use crate::member::MAX_NAME;
 use crate::member::MemberId;
 
@@ -11,16 +11,19 @@ use crate::member::MemberId;
 /// whether the datagram has a sender.
 pub(crate) fn check(input: &[u8]) -> bool {
     announce(&MemberId::new(&String::from_utf8_lossy(input), u64::MAX), 1);
-    let Some(packet) = Packet::parse(input) else {
+    let Some(packet) = DiscoveryPacket::parse(input) else {
         return false;
     };
-    assert!(input.len() <= MAX && packet.port() != 0);
-    assert_eq!(Packet::parse(&packet.encode()).as_ref(), Some(&packet));
+    assert!(input.len() <= MAX_PACKET_SIZE && packet.port() != 0);
+    assert_eq!(
+        DiscoveryPacket::parse(&packet.encode()).as_ref(),
+        Some(&packet)
+    );
     let name = match packet.sender() {
         None => return false,
-        Some(Sender::Joyride(name)) => name,
-        Some(Sender::Member(id)) => {
-            assert!(packet.is(&packet));
+        Some(PacketSender::Joyride(name)) => name,
+        Some(PacketSender::Member(id)) => {
+            assert!(packet.has_same_sender(&packet));
             announce(&id, packet.port());
             id.name().to_owned()
         }
@@ -32,8 +35,8 @@ pub(crate) fn check(input: &[u8]) -> bool {
 /// Checks that other members recognize the packet of this one.
 fn announce(id: &MemberId, port: u16) {
     assert_eq!(MemberId::parse(id.as_str()).as_ref(), Some(id));
-    let packet = Packet::parse(&Packet::new(id, port).encode());
+    let packet = DiscoveryPacket::parse(&DiscoveryPacket::new(id, port).encode());
     let packet = packet.expect("our own packet is valid");
-    assert_eq!(packet.sender(), Some(Sender::Member(id.clone())));
+    assert_eq!(packet.sender(), Some(PacketSender::Member(id.clone())));
     assert_eq!(packet.port(), port);
 }

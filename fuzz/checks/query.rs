@@ -26,7 +26,7 @@ pub(crate) fn check(octets: &[u8]) {
     match Query::read(octets) {
         Ok(query) => answer(&mut out, &query),
         Err(QueryReadError::Answer { id, flags, rcode }) => {
-            ResponseWriter::bare(&mut out, id, flags, rcode);
+            ResponseWriter::header_only(&mut out, id, flags, rcode);
             assert_eq!(out.len(), HEADER_LEN);
         }
         Err(QueryReadError::Ignore) => return,

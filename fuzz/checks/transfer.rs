@@ -33,7 +33,7 @@ pub(crate) fn check(input: &[u8]) -> bool {
         match receive(base, frames(input)) {
             None | Some(TransferProgress::More) => continue,
             Some(TransferProgress::Unchanged) => assert!(is_incremental),
-            Some(TransferProgress::Whole(loaded)) => check_zone(loaded.zone),
+            Some(TransferProgress::Full(loaded)) => check_zone(loaded.zone),
             Some(TransferProgress::Changed(zone)) => {
                 assert!(is_incremental);
                 check_zone(*zone);
@@ -61,7 +61,7 @@ fn receive(
 ) -> Option<TransferProgress> {
     let mut incoming = TransferDecoder::new(APEX.clone(), base);
     for message in messages {
-        match incoming.take(&Message::parse(message).ok()?).ok()? {
+        match incoming.push(&Message::parse(message).ok()?).ok()? {
             TransferProgress::More => {}
             done => return Some(done),
         }
@@ -81,11 +81,11 @@ fn check_zone(zone: Zone) {
     assert_same(&zone, &read(text), "stored");
 
     let zone = Arc::new(zone);
-    let query = ResponseWriter::query_about(1, 0, &APEX, Rtype::AXFR);
+    let query = ResponseWriter::build_query(1, 0, &APEX, Rtype::AXFR);
     let query = Query::read(&query).expect("a valid query");
-    let mut outgoing = TransferEncoder::new(&query, TransferContent::Whole(Arc::clone(&zone)));
-    match receive(None, std::iter::from_fn(|| outgoing.message(0))) {
-        Some(TransferProgress::Whole(loaded)) => assert_same(&zone, &loaded.zone, "passed on"),
+    let mut outgoing = TransferEncoder::new(&query, TransferContent::Full(Arc::clone(&zone)));
+    match receive(None, std::iter::from_fn(|| outgoing.next_message(0))) {
+        Some(TransferProgress::Full(loaded)) => assert_same(&zone, &loaded.zone, "passed on"),
         other => panic!("the zone cannot be passed on: {other:?}"),
     }
 }

@@ -106,7 +106,7 @@ fn sign_and_tamper(input: &[u8]) -> bool {
 
     let mut first = input.to_vec();
     signer.sign(&mut first, NOW);
-    assert!(first.len() <= input.len() + signer.room());
+    assert!(first.len() <= input.len() + signer.max_overhead());
     assert!(exchange.clone().verify(&mut tamper(&first), NOW).is_err());
     let mut second = input.to_vec();
     signer.sign(&mut second, NOW);

@@ -11,9 +11,9 @@ mod member;
 mod packet;
 
 use libfuzzer_sys::fuzz_target;
-use packet::MAX;
-use packet::Packet;
-use packet::Sender;
+use packet::MAX_PACKET_SIZE;
+use packet::DiscoveryPacket;
+use packet::PacketSender;
 
 fuzz_target!(|input: &[u8]| {
     discovery::check(input);

@@ -6,31 +6,31 @@ use std::net::Ipv4Addr;
 use portolan_proto::Name;
 
 use crate::catalog;
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::log;
 use crate::directive::root;
-use crate::environment::Env;
-use crate::key;
-use crate::key::ServerBlockKey;
-use crate::key::root_key;
 use crate::misplaced;
 use crate::misplaced::CODE_FENCE_ERROR;
 use crate::misplaced::is_fence;
-use crate::position::Located;
-use crate::position::SourcePosition;
-use crate::scope::BlockSetup;
-use crate::suggestion::suggestion;
-use crate::token::RawBlock;
-use crate::token::RawDirective;
-use crate::token::Token;
 use crate::validate::dnssec;
 use crate::validate::k8s_gateway;
 use crate::validate::zone;
-use crate::words::is_true;
-use crate::zone::ZoneSpec;
-use crate::zone::is_preferred_syntax;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::environment::Env;
+use portolan_corefile::key;
+use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::key::root_key;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::BlockSetup;
+use portolan_corefile::suggestion::suggestion;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::is_true;
+use portolan_corefile::zone::ZoneSpec;
+use portolan_corefile::zone::is_preferred_syntax;
 
 /// Builds a typed server block. Errors go to `sink`, and the result is valid only if there were
 /// none.

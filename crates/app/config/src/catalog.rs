@@ -2,7 +2,7 @@
 
 use crate::directive::FORMS;
 use crate::directive::form_of;
-use crate::token::RawDirective;
+use portolan_corefile::token::RawDirective;
 
 /// Returns the names of all supported directives, sorted.
 pub fn directive_names() -> Vec<&'static str> {

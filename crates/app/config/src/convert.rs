@@ -16,9 +16,6 @@ use std::sync::Arc;
 use crate::config::ValidatedConfig;
 use crate::convert::group::DirectiveGroup;
 use crate::convert::group::comparable;
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::ConfigErrors;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::console;
 use crate::lint;
@@ -27,9 +24,12 @@ use crate::load::LoadedConfig;
 use crate::load::load_corefile;
 use crate::load::load_toml;
 use crate::parser;
-use crate::position::SourcePosition;
 use crate::proxy;
-use crate::token::RawBlock;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::ConfigErrors;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::token::RawBlock;
 
 /// The result of converting a configuration between Corefile and TOML.
 #[derive(Clone, Debug, PartialEq, Eq)]

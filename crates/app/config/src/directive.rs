@@ -22,7 +22,6 @@ pub(crate) mod dnstap;
 pub(crate) mod docker_cluster;
 pub(crate) mod erratic;
 pub(crate) mod errors;
-pub(crate) mod fallthrough;
 pub(crate) mod file;
 pub(crate) mod forward;
 pub(crate) mod header;
@@ -55,7 +54,6 @@ pub(crate) mod tls;
 pub(crate) mod traefik_externals;
 pub(crate) mod transfer;
 pub(crate) mod tsig;
-pub(crate) mod unknown_action;
 pub(crate) mod view;
 pub(crate) mod wan_address;
 pub(crate) mod whoami;
@@ -110,11 +108,11 @@ use view::View;
 use wan_address::WanAddress;
 use zone::SynthesizedZone;
 
-use crate::form::DirectiveForm;
-use crate::key::ServerBlockKey;
-use crate::position::Located;
-use crate::position::SourcePosition;
-use crate::scope::BlockSetup;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::BlockSetup;
 
 /// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -334,5 +332,35 @@ impl ServerBlock {
     /// Returns the name of the block's view, or an empty string if it has none.
     pub fn view_name(&self) -> &str {
         self.view.as_ref().map_or("", |view| &view.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::directive::FORMS;
+
+    #[test]
+    fn every_directive_syntax_matches_its_reference_page() {
+        for form in FORMS.iter().filter(|form| !form.properties.is_empty()) {
+            // Tests run in the directory of their crate.
+            let page = match form.name() {
+                "console" => "../../../docs/reference/console.md".to_owned(),
+                name => format!("../../../docs/reference/directives/{name}.md"),
+            };
+            let page = std::fs::read_to_string(&page).expect(&page);
+            let (_, syntax) = page.split_once("## Syntax").expect("it has a syntax");
+            let written: Vec<&str> = syntax
+                .lines()
+                .skip_while(|line| !line.starts_with("~~~"))
+                .skip(1)
+                .take_while(|line| !line.starts_with("~~~"))
+                .map(|line| line.trim().trim_end_matches(" {"))
+                .filter(|line| !matches!(*line, "" | "}"))
+                .collect();
+            let properties = form.properties.iter().map(|property| property.syntax);
+            let declared = std::iter::once(form.syntax).chain(properties);
+            let declared: Vec<&str> = declared.filter(|line| !line.is_empty()).collect();
+            assert_eq!(declared, written);
+        }
     }
 }

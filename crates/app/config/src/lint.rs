@@ -6,13 +6,13 @@
 
 use std::net::Ipv6Addr;
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::form_of;
-use crate::form::MISPLACED_PROPERTY_HINT;
-use crate::normalize;
-use crate::token::RawBlock;
-use crate::token::RawDirective;
-use crate::token::Token;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
+use portolan_corefile::normalize;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
 
 /// The type of the items in an argument list, which determines the checks that apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,32 +2,17 @@
 
 use std::sync::Arc;
 
-use crate::address::ListenAddress;
-use crate::budget;
 use crate::build::build;
 use crate::build::refuse_unknown;
 use crate::config::ValidatedConfig;
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::ConfigErrors;
-use crate::diagnostic::ConfigWarning;
-use crate::diagnostic::Diagnostics;
-use crate::diagnostic::IgnoredDirective;
-use crate::diagnostic::IgnoredExtent;
 use crate::digest::digest;
-use crate::environment::Env;
-use crate::key::DEFAULT_PORT;
 use crate::lint;
 use crate::misplaced;
 use crate::misplaced::ConfigFormat;
 use crate::overlap;
 use crate::parser::parse;
-use crate::position::Located;
-use crate::position::SourcePosition;
 use crate::proxy;
 use crate::reachability;
-use crate::secrets::SecretScanningEnv;
-use crate::secrets::Secrets;
-use crate::token::RawBlock;
 use crate::toml;
 use crate::validate::docker_cluster;
 use crate::validate::external_dns_docker;
@@ -39,6 +24,21 @@ use crate::validate::tls;
 use crate::validate::transfer;
 use crate::validate::tsig;
 use crate::validate::wan_address;
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::budget;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::ConfigErrors;
+use portolan_corefile::diagnostic::ConfigWarning;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::IgnoredDirective;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::environment::Env;
+use portolan_corefile::key::DEFAULT_PORT;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::secrets::SecretScanningEnv;
+use portolan_corefile::secrets::Secrets;
+use portolan_corefile::token::RawBlock;
 
 /// The inputs for loading a configuration, other than its text.
 #[derive(Clone, Copy)]

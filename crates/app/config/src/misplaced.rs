@@ -4,13 +4,13 @@
 //! These checks only run if there are errors already. Errors that result from the wrong format are
 //! suppressed.
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::ConfigErrors;
 use crate::directive::FORMS;
-use crate::form::MISPLACED_PROPERTY_HINT;
-use crate::position::SourcePosition;
-use crate::token::RawDirective;
-use crate::token::Token;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::ConfigErrors;
+use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
 
 /// The file format of a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::bind::BindTarget;
-use crate::key::Scheme;
-use crate::key::ServerBlockKey;
-use crate::position::Located;
-use crate::position::SourcePosition;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::key::Scheme;
+use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
 
 /// The key position and block that serve a zone, by bind address (`None` for all addresses).
 type ZoneListeners<'a> = BTreeMap<Option<BindTarget>, (&'a SourcePosition, &'a ServerBlock)>;

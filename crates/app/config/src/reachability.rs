@@ -22,8 +22,8 @@ pub(crate) use self::shadow::find_shadowed;
 use crate::directive::DirectiveOccurrence;
 use crate::directive::DirectiveRole;
 use crate::directive::ServerBlock;
-use crate::position::SourcePosition;
-use crate::zone::list;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::zone::list;
 
 /// A description of one stage of a server block, including whether queries can reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]

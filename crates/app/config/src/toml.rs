@@ -1,7 +1,7 @@
 //! The TOML configuration format.
 //!
 //! A TOML file is translated to Corefile tokens using the syntax that each directive declares
-//! ([`crate::form`]). The tokens are then processed like those of a Corefile, so the two formats
+//! ([`portolan_corefile::form`]). The tokens are then processed like those of a Corefile, so the two formats
 //! cannot differ in meaning.
 
 mod directive;
@@ -17,13 +17,13 @@ use ::toml::de::Error;
 pub(crate) use directive::property_keys;
 use toml_parser::lexer::TokenKind;
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::form_of;
-use crate::env::EnvExpansion;
-use crate::environment::Env;
-use crate::form::TomlShape;
-use crate::token::RawBlock;
 use crate::toml::source::TomlSource;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::env::EnvExpansion;
+use portolan_corefile::environment::Env;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::token::RawBlock;
 
 /// Parses the server blocks of a TOML file, expanding environment variable references.
 pub(crate) fn parse(

@@ -29,11 +29,10 @@ use tokio::time::timeout;
 use self::rewrites::NameRewrites;
 use crate::active_zones::ActiveZone;
 use crate::active_zones::ActiveZones;
-use crate::change_log::now;
 use crate::source::EngineHandle;
 use crate::source::SourceInfo;
 use crate::source::SourceInspector;
-use crate::translate;
+use portolan_table::change_history::now;
 
 /// A shared handle to the active configuration, which each reload replaces.
 #[derive(Clone, Default)]
@@ -96,7 +95,7 @@ impl ActiveConfig {
     /// Records a newly applied configuration, and updates the problems for its unreachable parts.
     pub(crate) fn replace(&self, blocks: Vec<ActiveBlock>, sources: Vec<SourceInfo>) {
         let address = blocks.iter().find_map(|block| block.address.clone());
-        let name = translate::host_name();
+        let name = portolan_server::host_name();
         // In a container the host name is the container's ID, which means nothing to users.
         let is_id = name.len() == 12 && name.bytes().all(|octet| octet.is_ascii_hexdigit());
         let host = address.filter(|_| is_id).unwrap_or(name);

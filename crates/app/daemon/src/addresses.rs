@@ -17,7 +17,7 @@ use portolan_proto::Name;
 use portolan_server::ListenAddr;
 use portolan_server::{self as server};
 
-use crate::location::ConfigLocation;
+use portolan_corefile::location::ConfigLocation;
 
 /// Returns the [listeners](listeners_among) for the addresses that the host has now.
 pub(crate) fn listeners(

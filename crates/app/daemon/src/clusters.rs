@@ -22,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub(crate) use self::translate::identity;
-use crate::location::ConfigLocation;
-use crate::readiness::ReadinessGate;
+use portolan_corefile::location::ConfigLocation;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// A running cluster member and the configuration that it was requested with.
 #[derive(Clone, Debug)]

@@ -52,12 +52,12 @@ use tokio_util::task::TaskTracker;
 pub(crate) use self::top_names::TopName;
 use self::traffic::TrafficHistory;
 use crate::active_config::ActiveConfig;
-use crate::builder::BuilderHandle;
-use crate::change_log::now;
 use crate::clusters;
 use crate::flush::ActiveCaches;
 use crate::publish::Publishers;
 use crate::services::SharedServices;
+use portolan_table::change_history::now;
+use portolan_table::writer::BuilderHandle;
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

@@ -23,9 +23,8 @@ use portolan_server::QueryEvent;
 use portolan_server::QueryLog;
 use portolan_server::Transport;
 
-use crate::location::ConfigLocation;
-use crate::translate;
 use crate::version::VERSION;
+use portolan_corefile::location::ConfigLocation;
 
 /// The query logger of one `dnstap` directive.
 pub(crate) struct DnstapLogger {
@@ -53,7 +52,7 @@ impl DnstapLogger {
             destination(&endpoint).and_then(|to| Ok(outputs.open(&endpoint.to_string(), to)?));
         Ok(Self {
             format: DnstapEncoder {
-                identity: identity.unwrap_or_else(translate::host_name),
+                identity: identity.unwrap_or_else(portolan_server::host_name),
                 version: version.unwrap_or_else(|| format!("Portolan-{VERSION}")),
                 extra,
                 full,

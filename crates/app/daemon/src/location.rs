@@ -1,23 +1,13 @@
 //! Configuration locations for errors that show only at run time, such as a port that cannot be
 //! opened.
 
+use portolan_corefile::location::ConfigLocation;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 
-use portolan_config::Located;
-use portolan_config::SourcePosition;
 use portolan_server::ListenAddr;
 use portolan_telemetry::admin;
-
-/// The position of a directive or a server block key in the configuration, displayed as an error
-/// prefix.
-#[derive(Clone, Debug)]
-pub(crate) struct ConfigLocation {
-    /// The name of the directive, or `None` for a server block key.
-    directive: Option<&'static str>,
-    position: SourcePosition,
-}
 
 /// The configuration location that requested each listen address, used to explain bind errors.
 #[derive(Debug, Default)]
@@ -26,38 +16,6 @@ pub(crate) struct ListenerLocations {
     listeners: BTreeMap<ListenAddr, ConfigLocation>,
     /// The directive of each admin endpoint, by its address as written.
     endpoints: BTreeMap<String, ConfigLocation>,
-}
-
-impl ConfigLocation {
-    /// Returns the location of a directive.
-    pub(crate) fn directive<T>(directive: &'static str, written: &Located<T>) -> Self {
-        Self::at(directive, &written.position)
-    }
-
-    /// Returns the location of a directive at `position`.
-    pub(crate) fn at(directive: &'static str, position: &SourcePosition) -> Self {
-        Self {
-            directive: Some(directive),
-            position: position.clone(),
-        }
-    }
-
-    /// Returns the location of a server block key.
-    pub(crate) fn block_key<T>(key: &Located<T>) -> Self {
-        Self {
-            directive: None,
-            position: key.position.clone(),
-        }
-    }
-}
-
-impl fmt::Display for ConfigLocation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(directive) = self.directive {
-            write!(f, "plugin/{directive}: ")?;
-        }
-        self.position.fmt(f)
-    }
 }
 
 impl ListenerLocations {

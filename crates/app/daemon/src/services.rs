@@ -24,7 +24,6 @@ use tokio_util::task::TaskTracker;
 
 use crate::access::ConsoleAccess;
 use crate::active_config::ActiveConfig;
-use crate::builder::BuilderHandle;
 use crate::clusters::ActiveClusters;
 use crate::flush::ActiveCaches;
 use crate::memory;
@@ -32,10 +31,11 @@ use crate::network::NetworkMonitor;
 use crate::pipeline::TransferServices;
 use crate::pipeline::ZoneServices;
 use crate::publish::Publishers;
-use crate::readiness::ReadinessGate;
 use crate::source::LayerAllocator;
 use crate::source::SourceDirectives;
 use crate::source::SourceServices;
+use portolan_table::writer::BuilderHandle;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// The process-wide services that outlive reloads and are shared by all generations.
 pub(crate) struct SharedServices {

@@ -232,14 +232,6 @@ pub(crate) fn cache(from: &config::CacheSettings) -> forward::CacheConfig {
     }
 }
 
-/// Returns the system's host name, or `node` if it cannot be read.
-pub(crate) fn host_name() -> String {
-    nix::unistd::gethostname().map_or_else(
-        |_| "node".to_owned(),
-        |name| name.to_string_lossy().into_owned(),
-    )
-}
-
 /// Translates an optional `fallthrough` property.
 pub(crate) fn fallthrough(from: Option<&config::Fallthrough>) -> Fallthrough {
     match from {

@@ -221,6 +221,11 @@ impl Name {
         wire.get(1 + length..).map(Self::from_octets)
     }
 
+    /// Returns this name and then each name above it, ending with the root.
+    pub fn ancestors(&self) -> impl Iterator<Item = Self> + use<> {
+        std::iter::successors(Some(self.clone()), Self::parent)
+    }
+
     /// Iterates over the labels from left to right, without the root label.
     pub fn labels(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.as_wire();

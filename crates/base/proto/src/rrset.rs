@@ -183,7 +183,7 @@ impl<'a> RrsetRef<'a> {
 
 impl fmt::Debug for RrsetRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Rrset")
+        f.debug_struct("RrsetRef")
             .field("rtype", &self.rtype())
             .field("ttl", &self.ttl())
             .field("len", &self.len())

@@ -17,3 +17,4 @@ pub mod log;
 pub mod metrics;
 pub mod query_log;
 pub mod readiness;
+pub mod readiness_gate;

@@ -260,7 +260,7 @@ impl ForwardFamilies {
 
 impl fmt::Debug for ForwardFamilies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Families").finish_non_exhaustive()
+        f.debug_struct("ForwardFamilies").finish_non_exhaustive()
     }
 }
 

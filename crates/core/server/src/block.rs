@@ -422,7 +422,7 @@ pub(crate) fn closest_route<'r>(
 
 impl fmt::Debug for BlockHooks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Hooks")
+        f.debug_struct("BlockHooks")
             .field("log", &self.log.is_some())
             .field("errors", &self.errors.is_some())
             .field("metrics", &self.metrics.is_some())

@@ -109,7 +109,7 @@ impl BatchResponder {
 
 impl fmt::Debug for BatchResponder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Responder")
+        f.debug_struct("BatchResponder")
             .field("routing", &self.routing)
             .finish_non_exhaustive()
     }

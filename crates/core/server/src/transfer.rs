@@ -141,7 +141,7 @@ impl TransferHandler {
 
 impl fmt::Debug for TransferHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Transfers")
+        f.debug_struct("TransferHandler")
             .field("rules", &self.rules)
             .finish_non_exhaustive()
     }

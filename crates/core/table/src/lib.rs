@@ -5,17 +5,23 @@
 //! names up. A snapshot is immutable, so a reader takes no lock and sees each change either
 //! completely or not at all.
 //!
-//! The crate reads no clock, spawns no task and does no I/O. Callers decide when to publish, in
-//! which order layers answer, and how a CNAME chain is followed ([`MAX_CHAIN`]).
+//! The builder reads no clock and does no I/O. [`writer`] runs it as a task and decides when to
+//! publish. Callers decide in which order layers answer, and how a CNAME chain is followed
+//! ([`MAX_CHAIN`]). A [`SourceFeed`] passes the rows of local sources on to the cluster and to
+//! publishers.
 
 #![forbid(unsafe_code)]
 
 mod builder;
+pub mod change_history;
 mod change_log;
 mod claim;
 mod counts;
+mod desired;
 mod difference;
+mod election;
 mod explain;
+mod feed;
 mod history;
 mod listing;
 mod lookup;
@@ -28,6 +34,7 @@ mod snapshot;
 mod stats;
 mod table;
 mod wire;
+pub mod writer;
 
 pub use builder::TableBuilder;
 pub use change_log::MAX_NAME_CHANGES;
@@ -35,8 +42,21 @@ pub use change_log::NameChange;
 pub use counts::NameCounts;
 pub use counts::SourceGroup;
 pub use counts::is_reverse;
+pub use desired::DesiredBySource;
+pub use desired::DesiredRecord;
+pub use desired::DesiredState;
+pub use desired::MAX_PROPERTIES;
+pub use desired::MAX_PROPERTY_LENGTH;
+pub use desired::Precedence;
+pub use desired::ProviderSpecific;
+pub use election::JobLeader;
+pub use election::JobOffers;
+pub use election::PeerPublishState;
+pub use election::PublisherElection;
 pub use explain::HiddenReason;
 pub use explain::RowExplanation;
+pub use feed::FeedSubscription;
+pub use feed::SourceFeed;
 pub use history::NameHistory;
 pub use listing::NameRows;
 pub use listing::RowListing;

@@ -64,7 +64,7 @@ impl RowListing {
 
 impl fmt::Debug for RowListing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Survey")
+        f.debug_struct("RowListing")
             .field("sources", &self.sources.len())
             .finish()
     }

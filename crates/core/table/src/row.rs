@@ -221,7 +221,7 @@ impl Ord for SourceCaption {
 
 impl fmt::Debug for ChangeBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Batch")
+        f.debug_struct("ChangeBatch")
             .field("changes", &self.changes)
             .finish_non_exhaustive()
     }

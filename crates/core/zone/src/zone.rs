@@ -281,15 +281,15 @@ impl fmt::Debug for Zone {
 
 /// Returns the number of records of a node and the sum of their digests, ignoring the SOA serial.
 fn count_and_digest(node: &ZoneNode) -> (usize, u64) {
-    let mut figures = (0, 0_u64);
+    let mut summary = (0, 0_u64);
     for set in &node.sets {
         let unnumbered = (set.rtype() == Rtype::SOA).then(|| renumbered(set, 0));
         for record in unnumbered.as_ref().unwrap_or(set).rotated(0) {
             let digest = digest(node.key.octets(), record);
-            figures = (figures.0 + 1, figures.1.wrapping_add(digest));
+            summary = (summary.0 + 1, summary.1.wrapping_add(digest));
         }
     }
-    figures
+    summary
 }
 
 /// Computes the digest of one record.

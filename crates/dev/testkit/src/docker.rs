@@ -587,7 +587,7 @@ impl FakeDockerState {
 
 impl std::fmt::Debug for FakeDockerState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("State")
+        f.debug_struct("FakeDockerState")
             .field("containers", &self.containers)
             .finish_non_exhaustive()
     }

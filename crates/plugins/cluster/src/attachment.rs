@@ -6,10 +6,10 @@ use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
 
-use portolan_feed::DesiredState;
-use portolan_feed::SourceFeed;
 use portolan_table::ChangeBatch;
+use portolan_table::DesiredState;
 use portolan_table::LayerId;
+use portolan_table::SourceFeed;
 use tokio::sync::Notify;
 use tokio::sync::mpsc;
 

@@ -6,9 +6,9 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_feed::PublisherElection;
 use portolan_problems::ProblemReporter;
 use portolan_table::ChangeBatch;
+use portolan_table::PublisherElection;
 use portolan_target::HealthBallot;
 use portolan_target::PeerVotes;
 use tokio::runtime::Builder;

@@ -373,7 +373,7 @@ impl GossipNode {
 
 impl fmt::Debug for GossipNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Gossip").finish_non_exhaustive()
+        f.debug_struct("GossipNode").finish_non_exhaustive()
     }
 }
 

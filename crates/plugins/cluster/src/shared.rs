@@ -6,8 +6,8 @@ use std::sync::MutexGuard;
 use std::sync::PoisonError;
 
 use arc_swap::ArcSwap;
-use portolan_feed::PublisherElection;
 use portolan_problems::ProblemReporter;
+use portolan_table::PublisherElection;
 use portolan_target::HealthBallot;
 use portolan_target::PeerVotes;
 use tokio::sync::Notify;

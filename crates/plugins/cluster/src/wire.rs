@@ -15,9 +15,9 @@
 
 use std::sync::Arc;
 
-use portolan_feed::DesiredBySource;
-use portolan_feed::JobOffers;
 use portolan_proto::Rdata;
+use portolan_table::DesiredBySource;
+use portolan_table::JobOffers;
 use portolan_table::RecordRow;
 use portolan_target::HealthBallot;
 

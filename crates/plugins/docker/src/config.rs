@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_feed::DesiredState;
 use portolan_health::HealthProber;
 use portolan_proto::Name;
+use portolan_table::DesiredState;
 use portolan_table::LayerId;
 use portolan_target::PublicAddresses;
 use portolan_text::LabelSelector;

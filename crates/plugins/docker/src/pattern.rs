@@ -308,7 +308,7 @@ mod tests {
             let labels = compose("shop", &"x".repeat(length));
             let facts = facts(&labels, "x");
             let pattern = NamePattern(vec![Value(Service)]);
-            let names = super::expand(&pattern, &facts, "n", 9);
+            let names = expand(&pattern, &facts, "n", 9);
             assert_eq!(names.is_ok(), fits);
         }
     }
@@ -318,7 +318,7 @@ mod tests {
         let labels = Labels::from([("hosts".to_owned(), "a.b, c".to_owned())]);
         let parts = || vec![Value(Label("hosts".to_owned())), Text(".lan".to_owned())];
         assert_eq!(names(parts(), &labels, "x"), ["a.b.lan", "c.lan"]);
-        let first = super::expand(&NamePattern(parts()), &facts(&labels, "x"), "n", 1);
+        let first = expand(&NamePattern(parts()), &facts(&labels, "x"), "n", 1);
         assert_eq!(first.unwrap(), ["a.b.lan"]);
     }
 
@@ -340,11 +340,8 @@ mod tests {
             (vec![Value(Alias), lan()], &["a.lan", "b.lan"]),
         ] {
             let pattern = NamePattern(parts);
-            assert_eq!(
-                super::expand(&pattern, &inspected, "n", 9).unwrap(),
-                expected
-            );
-            let without_details = super::expand(&pattern, &facts(&labels, "x"), "n", 9);
+            assert_eq!(expand(&pattern, &inspected, "n", 9).unwrap(), expected);
+            let without_details = expand(&pattern, &facts(&labels, "x"), "n", 9);
             assert!(without_details.unwrap().is_empty());
         }
     }
@@ -434,6 +431,6 @@ mod tests {
     }
 
     fn names(parts: Vec<PatternSegment>, labels: &Labels, name: &str) -> Vec<String> {
-        super::expand(&NamePattern(parts), &facts(labels, name), "host-a", 9).unwrap()
+        expand(&NamePattern(parts), &facts(labels, name), "host-a", 9).unwrap()
     }
 }

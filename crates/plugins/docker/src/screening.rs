@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn allowed_zones_limit_the_labels_of_external_dns() {
         let mut config = config("example.org");
-        config.desired = Some(portolan_feed::DesiredState::default());
+        config.desired = Some(portolan_table::DesiredState::default());
         let labels = [
             ("external-dns.io/hostname-0", "a.example.org"),
             ("external-dns.io/hostname-1", "a.example.net"),

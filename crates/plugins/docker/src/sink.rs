@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_feed::DesiredRecord;
-use portolan_feed::DesiredState;
 use portolan_proto::Name;
 use portolan_table::ChangeBatch;
+use portolan_table::DesiredRecord;
+use portolan_table::DesiredState;
 use portolan_table::RecordSource;
 use portolan_table::SourceChange;
 use tokio::sync::mpsc;

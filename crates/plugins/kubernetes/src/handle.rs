@@ -173,6 +173,8 @@ impl KubernetesHandle {
 
 impl fmt::Debug for KubernetesHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Handle").field(&self.cluster).finish()
+        f.debug_tuple("KubernetesHandle")
+            .field(&self.cluster)
+            .finish()
     }
 }

@@ -9,9 +9,9 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
+use portolan_table::DesiredRecord;
 use portolan_target::PublicAddresses;
 use tokio::time::Instant;
 

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
+use portolan_table::DesiredRecord;
 
 use crate::records::ZoneRecord;
 

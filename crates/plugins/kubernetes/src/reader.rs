@@ -11,11 +11,11 @@ mod targets;
 
 use std::sync::Arc;
 
-use portolan_feed::DesiredRecord;
-use portolan_feed::Precedence;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
+use portolan_table::DesiredRecord;
 use portolan_table::MAX_VALUES;
+use portolan_table::Precedence;
 use portolan_target::PublicAddresses;
 
 use self::targets::ResolvedTargets;

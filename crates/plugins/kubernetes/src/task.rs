@@ -8,9 +8,9 @@ use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use portolan_feed::DesiredState;
 use portolan_problems::ProblemReporter;
 use portolan_table::ChangeBatch;
+use portolan_table::DesiredState;
 use portolan_table::LayerId;
 use portolan_table::SourceChange;
 use portolan_target::PublicAddresses;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use portolan_feed::DesiredState;
 use portolan_health::HealthProber;
 use portolan_problems::ProblemReporter;
 use portolan_table::ChangeBatch;
+use portolan_table::DesiredState;
 use portolan_table::LayerId;
 use portolan_table::RecordSource;
 use portolan_table::SourceChange;

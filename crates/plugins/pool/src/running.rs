@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_feed::DesiredRecord;
-use portolan_feed::Precedence;
 use portolan_health::HealthProbe;
 use portolan_health::HealthProber;
 use portolan_problems::ProblemReporter;
+use portolan_table::DesiredRecord;
+use portolan_table::Precedence;
 use portolan_table::RecordRow;
 use portolan_target::AddressSource;
 use portolan_target::AddressTarget;
@@ -219,7 +219,7 @@ impl ActivePool {
             publishers: Vec::new(),
             precedence: Precedence::Explicit,
         };
-        let mut wishes: Vec<DesiredRecord> = self.pool.names.iter().cloned().map(record).collect();
+        let mut records: Vec<DesiredRecord> = self.pool.names.iter().cloned().map(record).collect();
         for address in addresses {
             self.published_families[usize::from(address.is_ipv6())] = true;
         }
@@ -228,11 +228,11 @@ impl ActivePool {
         let lacks_family = (public.v4.is_none() || public.v6.is_none())
             && self.published_families.contains(&false);
         if lacks_family && listed().any(|it| it.source.address() == Some(AddressTarget::Wan)) {
-            wishes
+            records
                 .iter_mut()
                 .for_each(DesiredRecord::mark_other_family_unknown);
         }
-        wishes
+        records
     }
 
     /// Returns the pool's entries in this member's ballot.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_feed::DesiredBySource;
 use portolan_proto::Name;
+use portolan_table::DesiredBySource;
 
 use crate::error::PublishError;
 use crate::ownership;

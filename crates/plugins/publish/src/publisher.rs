@@ -17,11 +17,11 @@ use std::time::SystemTime;
 
 use leader::Candidacy;
 pub use once::RunResult;
-use portolan_feed::DesiredBySource;
-use portolan_feed::DesiredRecord;
-use portolan_feed::PeerPublishState;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
+use portolan_table::DesiredBySource;
+use portolan_table::DesiredRecord;
+use portolan_table::PeerPublishState;
 use public::PublicAddressTracker;
 pub use takeover::TakeoverHandle;
 use takeover::TakeoverQueue;

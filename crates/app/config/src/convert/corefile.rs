@@ -1,9 +1,9 @@
 //! Writes parsed server blocks as Corefile text.
 
-use crate::diagnostic::ConfigError;
-use crate::token::RawBlock;
-use crate::token::RawDirective;
-use crate::token::Token;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
 
 /// Formats server blocks as a Corefile.
 ///

@@ -12,22 +12,22 @@ use crate::convert::table::RepeatPolicy;
 use crate::convert::toml;
 use crate::convert::toml::TomlEntry;
 use crate::convert::toml::TomlServer;
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::bind::Bind;
 use crate::directive::bind::BindTarget;
 use crate::directive::form_of;
 use crate::directive::root;
 use crate::directive::view;
-use crate::form::DirectiveForm;
-use crate::form::TomlShape;
-use crate::key::DEFAULT_PORT;
 use crate::lint;
 use crate::load::LoadOptions;
-use crate::position::Located;
-use crate::token::RawBlock;
-use crate::token::RawDirective;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::key::DEFAULT_PORT;
+use portolan_corefile::position::Located;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawDirective;
 
 /// All occurrences of one directive in a server block.
 pub(super) struct DirectiveGroup<'a> {

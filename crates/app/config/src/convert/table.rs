@@ -1,23 +1,23 @@
 //! Converts a Corefile directive to a TOML table. This is the inverse of `toml::directive`, and
 //! uses the same forms.
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::cache;
 use crate::directive::hosts;
 use crate::directive::view;
-use crate::env::expand_all;
-use crate::environment::Env;
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::ArgumentKind;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::form::TomlValueKind as Kind;
-use crate::token::RawDirective;
-use crate::token::RawProperty as Line;
-use crate::token::Token;
 use crate::toml::property_keys;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::env::expand_all;
+use portolan_corefile::environment::Env;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::ArgumentKind;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::TomlValueKind as Kind;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::RawProperty as Line;
+use portolan_corefile::token::Token;
 
 /// A TOML table as an ordered list of keys and values.
 pub(super) type TomlTable = Vec<(String, TomlValue)>;

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use crate::convert::table::TomlTable;
 use crate::convert::table::TomlValue;
-use crate::form::DirectiveForm;
-use crate::form::TomlShape;
-use crate::token::Token;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::token::Token;
 
 /// A `[[server]]` table of the TOML output.
 #[derive(Clone, Debug)]

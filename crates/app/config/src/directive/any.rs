@@ -1,9 +1,9 @@
 //! The `any` directive: answers queries of type ANY with one small record.
 
-use crate::form::DirectiveForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("any");
 

@@ -1,12 +1,12 @@
 //! The `chaos` directive: the server's answers to queries of class CH, such as `version.bind`.
 
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("chaos [VERSION] [AUTHORS...]")
     .arguments(&[

@@ -6,20 +6,20 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::address::ListenAddress;
-use crate::diagnostic::ConfigError;
 use crate::directive::forward::AllowFrom;
 use crate::directive::forward::property::read_allow_from;
-use crate::directive::health::read_address;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::secret_file::read_file;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::secret_file::read_file;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_address;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("console [ADDRESS|off]")
     .shaped(TomlShape::Process)

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::IgnoredExtent;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
-use crate::zone::list;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::zone::list;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dnssec [ZONES...]")
     .arguments(&[ArgumentForm::words("zones")])

@@ -3,19 +3,19 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::address::ListenAddress;
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::IgnoredExtent;
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
-use crate::words::parse_integer;
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::words::parse_integer;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")

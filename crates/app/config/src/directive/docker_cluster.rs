@@ -9,30 +9,30 @@ mod names;
 mod secret;
 mod values;
 
+use portolan_corefile::host_ip::HostAddresses;
+use portolan_corefile::host_ip::read_host;
+use portolan_corefile::values::read_ttl;
 use std::fmt;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_proto::Name;
-use portolan_target::AddressTarget;
 use portolan_text::LabelSelector;
 use portolan_text::NamePattern;
 
-use crate::diagnostic::ConfigError;
-use crate::directive::fallthrough;
-use crate::directive::fallthrough::Fallthrough;
-use crate::directive::loadbalance::networks;
-use crate::directive::unknown_action::UnknownAction;
-use crate::directive::unknown_action::VALID_ACTIONS;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
-use crate::words::parse_integer;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::VALID_ACTIONS;
+use portolan_corefile::values::networks;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("docker-cluster").properties(&[
     PropertyForm::words("docker_socket URL..."),
@@ -73,7 +73,6 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("docker-cluster").prop
 ]);
 
 pub use cluster::ClusterOptions;
-pub(crate) use environment::host_of_environment;
 pub use secret::ClusterSecret;
 pub use values::ClusterAddress;
 pub use values::ClusterSeed;
@@ -146,18 +145,6 @@ pub struct DockerCluster {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DockerEndpoint(String);
 
-/// The host addresses that the names of containers point to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HostAddresses {
-    /// The configured IPv4 and IPv6 addresses.
-    pub addresses: Vec<IpAddr>,
-    /// The configured keywords that refer to the public address, such as `wan`.
-    pub public: Vec<AddressTarget>,
-    /// Whether the address of the default route is detected and added. True if no address is given,
-    /// or if `0.0.0.0` is.
-    pub detect: bool,
-}
-
 impl DockerEndpoint {
     /// Parses a URL or an absolute socket path. Returns `None` if it is neither.
     pub fn parse(text: &str) -> Option<Self> {
@@ -182,40 +169,6 @@ impl DockerEndpoint {
 impl fmt::Display for DockerEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
-    }
-}
-
-impl HostAddresses {
-    /// Returns the default, in which the address is detected automatically.
-    pub(crate) fn detected() -> Self {
-        Self {
-            addresses: Vec::new(),
-            public: Vec::new(),
-            detect: true,
-        }
-    }
-
-    /// Parses addresses and public address keywords. The error is the first invalid text.
-    pub(crate) fn parse<'t>(texts: impl IntoIterator<Item = &'t str>) -> Result<Self, &'t str> {
-        let mut host = Self {
-            addresses: Vec::new(),
-            public: Vec::new(),
-            detect: false,
-        };
-        for text in texts {
-            let target = text.parse().map_err(|_| text)?;
-            let AddressTarget::Fixed(address) = target else {
-                host.public.push(target);
-                continue;
-            };
-            if address.is_unspecified() {
-                host.detect = true;
-            } else if !host.addresses.contains(&address) {
-                host.addresses.push(address);
-            }
-        }
-        host.detect |= host.addresses.is_empty() && host.public.is_empty();
-        Ok(host)
     }
 }
 
@@ -385,30 +338,6 @@ fn read_linger(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> 
     }
 }
 
-/// Parses `IP…`.
-pub(crate) fn read_host(words: &mut ArgumentCursor<'_>) -> Result<HostAddresses, ConfigError> {
-    let tokens = words.expect_rest()?;
-    HostAddresses::parse(tokens.iter().map(|token| token.text.as_str()))
-        .map_err(|text| words.error(format!("invalid host_ip: {text} (an IPv4 or IPv6 address)")))
-}
-
-pub(crate) fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
-    let token = words.expect()?;
-    parse_ttl(&token.text).ok_or_else(|| {
-        words.error(format!(
-            "invalid ttl: {} (seconds, 0 to {MAX_TTL})",
-            token.text
-        ))
-    })
-}
-
-/// Parses a TTL in seconds. Returns `None` if it is not in `0..=MAX_TTL`.
-pub(crate) fn parse_ttl(text: &str) -> Option<u32> {
-    parse_integer(text)
-        .and_then(|ttl| u32::try_from(ttl).ok())
-        .filter(|ttl| *ttl <= MAX_TTL)
-}
-
 /// Returns the error message for an invalid engine endpoint.
 fn bad_endpoint(what: &str, text: &str) -> String {
     let remedy = if text.contains(':') && !text.contains('/') {
@@ -427,9 +356,6 @@ const DEFAULT_LINGER: Duration = Duration::from_secs(5);
 
 /// The `linger` keyword that keeps names until the container is removed.
 const UNTIL_REMOVED: &str = "until-removed";
-
-/// RFC 2181 §8: a TTL has 31 bits.
-const MAX_TTL: u32 = 0x7fff_ffff;
 
 /// The valid range of `max_names`.
 const MAX_NAMES: std::ops::RangeInclusive<usize> = 1..=10_000;

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::directive::fallthrough::Fallthrough;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("file FILE [ZONES...]")
     .shaped(TomlShape::Tables)

@@ -14,17 +14,17 @@ use ipnet::IpNet;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::IgnoredExtent;
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::TomlShape;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
-use crate::zone::parse_zones;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::zone::parse_zones;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("forward FROM TO...")
     .shaped(TomlShape::Tables)

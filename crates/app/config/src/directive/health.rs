@@ -1,17 +1,15 @@
 //! The `health` directive: an HTTP endpoint that reports that the process is alive.
 
+use portolan_corefile::values::read_endpoint;
 use std::time::Duration;
 
-use crate::address::ListenAddress;
-use crate::address::split_host_port;
-use crate::diagnostic::ConfigError;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("health [ADDRESS]")
     .arguments(&[ArgumentForm::word("address")])
@@ -59,45 +57,3 @@ pub(crate) fn setup(
     });
     Some(Located::new(health, &directive.name.position))
 }
-
-/// Reads the `[ADDRESS]` of one of CoreDNS's HTTP endpoints, whose port may also be empty or
-/// the name of a service.
-pub(crate) fn read_endpoint(
-    directive: &RawDirective,
-    scope: &mut DirectiveScope<'_>,
-) -> Result<Option<ListenAddress>, ConfigError> {
-    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
-    if let [token] = directive.arguments.as_slice()
-        && let Ok((host, port)) = split_host_port(&token.text)
-        && let Some((_, number)) = SERVICES.iter().find(|(name, _)| *name == port)
-    {
-        if port.is_empty() {
-            let message = format!(
-                "'{}' has no port, so the system chooses one: write the port after the colon",
-                token.text
-            );
-            scope.warn_at(token, message);
-        }
-        return Ok(Some(ListenAddress {
-            host: host.to_owned(),
-            port: *number,
-        }));
-    }
-    read_address(&mut words)
-}
-
-/// Reads the one argument of an HTTP endpoint, `[ADDRESS]`.
-pub(crate) fn read_address(
-    words: &mut ArgumentCursor<'_>,
-) -> Result<Option<ListenAddress>, ConfigError> {
-    let Some(token) = words.take() else {
-        return Ok(None);
-    };
-    let address =
-        ListenAddress::parse(&token.text).map_err(|error| words.error(error.to_string()))?;
-    words.end()?;
-    Ok(Some(address))
-}
-
-/// The service names, and the empty string, that are accepted in place of a port number.
-const SERVICES: [(&str, u16); 4] = [("", 0), ("http", 80), ("https", 443), ("http-alt", 8080)];

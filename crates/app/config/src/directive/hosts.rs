@@ -7,24 +7,24 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::IgnoredExtent;
-use crate::directive::fallthrough;
-use crate::directive::fallthrough::Fallthrough;
-use crate::directive::loadbalance::networks;
-use crate::directive::unknown_action::UnknownAction;
-use crate::directive::unknown_action::VALID_ACTIONS;
-use crate::duration::SignedDuration;
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::suggestion::suggestion;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::duration::SignedDuration;
+use portolan_corefile::fallthrough;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::suggestion::suggestion;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::VALID_ACTIONS;
+use portolan_corefile::values::networks;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("hosts [FILE... [ZONES...]]")
     .arguments(&[

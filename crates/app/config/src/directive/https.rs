@@ -2,11 +2,11 @@
 
 use std::num::NonZeroU32;
 
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("https").properties(&[PropertyForm::word("max_connections NUMBER")]);

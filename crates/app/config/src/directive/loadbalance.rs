@@ -1,21 +1,20 @@
 //! The `loadbalance` directive: orders the addresses in an answer.
 
+use portolan_corefile::values::network;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use portolan_expression::parse_range;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::IgnoredExtent;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("loadbalance [round_robin | weighted WEIGHTFILE]")
@@ -120,21 +119,4 @@ fn read_policy(
     };
     words.end()?;
     Ok(policy)
-}
-
-/// Parses all remaining words as address ranges.
-pub(crate) fn networks(words: &mut ArgumentCursor<'_>) -> Result<Vec<IpNet>, ConfigError> {
-    let tokens = words.rest().iter();
-    tokens.map(|token| network(words, token)).collect()
-}
-
-/// Parses a word as an address range. A bare address is a single-host range.
-pub(crate) fn network(words: &ArgumentCursor<'_>, token: &Token) -> Result<IpNet, ConfigError> {
-    let text = token.text.as_str();
-    parse_range(text).ok_or_else(|| {
-        words.error_at(
-            token,
-            format!("illegal CIDR notation {text:?} (as in 192.0.2.0/24)"),
-        )
-    })
 }

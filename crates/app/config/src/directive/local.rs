@@ -1,10 +1,10 @@
 //! The `local` directive: answers queries for `localhost` and related names.
 
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("local").properties(&[PropertyForm::switch("localhost_prefix on|off")]);

@@ -2,11 +2,11 @@
 //!
 //! It is accepted for compatibility; loops are always detected.
 
-use crate::directive::debug;
-use crate::form::DirectiveForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_flag;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("loop");
 
@@ -14,5 +14,5 @@ pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<()>> {
-    debug::setup(scope, written)
+    read_flag(scope, written)
 }

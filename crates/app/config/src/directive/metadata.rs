@@ -2,11 +2,11 @@
 //!
 //! It is accepted for compatibility; the metadata is always available.
 
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("metadata [ZONES...]").arguments(&[ArgumentForm::words("zones")]);

@@ -1,13 +1,13 @@
 //! The `multisocket` directive: the number and options of an address's UDP sockets.
 
-use crate::diagnostic::ConfigError;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("multisocket [SOCKETS]")
     .arguments(&[ArgumentForm::word("sockets")])

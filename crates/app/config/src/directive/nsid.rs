@@ -1,10 +1,10 @@
 //! `nsid`: returns a server identifier to clients that request one (RFC 5001).
 
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("nsid [NAME]").arguments(&[ArgumentForm::words("name")]);

@@ -1,5 +1,6 @@
 //! `pool`: health-checked names that resolve only to the addresses that are up.
 
+use portolan_corefile::values::read_number;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,17 +15,17 @@ use portolan_target::MAX_POOL_TARGETS;
 use portolan_target::PoolDefinition;
 use portolan_target::PoolTarget;
 
-use crate::diagnostic::ConfigError;
-use crate::directive::docker_cluster::read_ttl;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::values::read_ttl;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("pool NAME...")
     .shaped(TomlShape::Tables)
@@ -292,20 +293,6 @@ impl PoolDraft {
         pool.timing = pool.timing.with_timeout(self.timeout)?;
         Ok(pool)
     }
-}
-
-/// Parses a number from 1 to `max`.
-pub(super) fn read_number(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
-    let (what, text) = (&words.current().text, &words.expect()?.text);
-    let number = text
-        .parse()
-        .ok()
-        .filter(|number| (1..=max).contains(number));
-    number.ok_or_else(|| {
-        words.error(format!(
-            "'{text}': write a number from 1 to {max} after {what}"
-        ))
-    })
 }
 
 /// Inserts a target after the other targets of its tier.

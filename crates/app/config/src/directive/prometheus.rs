@@ -1,14 +1,14 @@
 //! `prometheus`: an HTTP endpoint with the metrics.
 
-use crate::address::ListenAddress;
-use crate::directive::health::read_endpoint;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::suggestion::suggestion;
-use crate::token::RawDirective;
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::suggestion::suggestion;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_endpoint;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("prometheus [ADDRESS]")
     .arguments(&[ArgumentForm::word("address")])

@@ -25,18 +25,18 @@ pub use secret::AdoptKey;
 pub use secret::PublishKey;
 pub use secret::PublishToken;
 
-use crate::diagnostic::ConfigError;
-use crate::directive::docker_cluster::read_ttl;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::pattern;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::pattern;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::values::read_ttl;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("publish rfc2136|cloudflare|gandi|webhook [ADDRESS...]")

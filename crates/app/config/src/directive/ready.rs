@@ -1,13 +1,13 @@
 //! `ready`: an HTTP endpoint that reports whether every stage is ready to answer queries.
 
-use crate::address::ListenAddress;
-use crate::directive::health::read_endpoint;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_endpoint;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("ready [ADDRESS]")
     .arguments(&[ArgumentForm::word("address")])

@@ -10,17 +10,17 @@ use portolan_proto::Class;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 
-use crate::diagnostic::ConfigError;
-use crate::form::DirectiveForm;
-use crate::form::TomlShape;
-use crate::mnemonic;
-use crate::pattern;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::RawProperty;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::mnemonic;
+use portolan_corefile::pattern;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::RawProperty;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new(
     "rewrite [continue|stop] FIELD [exact|prefix|suffix|substring|regex] FROM TO",

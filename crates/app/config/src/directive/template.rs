@@ -7,21 +7,21 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use crate::diagnostic::ConfigError;
-use crate::directive::fallthrough::Fallthrough;
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::mnemonic;
-use crate::pattern;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
-use crate::zone::list;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::mnemonic;
+use portolan_corefile::pattern;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::zone::list;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("template CLASS TYPE [ZONES...]")
     .shaped(TomlShape::Tables)

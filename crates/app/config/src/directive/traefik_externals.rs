@@ -4,20 +4,20 @@
 
 use std::path::PathBuf;
 
-use crate::diagnostic::ConfigError;
-use crate::directive::docker_cluster::HostAddresses;
-use crate::directive::docker_cluster::host_of_environment;
-use crate::directive::docker_cluster::parse_ttl;
-use crate::directive::docker_cluster::read_host;
-use crate::directive::docker_cluster::read_ttl;
-use crate::directive::fallthrough::Fallthrough;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::position::Located;
-use crate::position::SourcePosition;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::host_ip::HostAddresses;
+use portolan_corefile::host_ip::host_of_environment;
+use portolan_corefile::host_ip::read_host;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::parse_ttl;
+use portolan_corefile::values::read_ttl;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("traefik-externals").properties(&[
     PropertyForm::word("directory PATH"),

@@ -6,20 +6,20 @@ use std::net::SocketAddr;
 use ipnet::IpNet;
 use portolan_proto::Name;
 
-use crate::address::split_host_port;
-use crate::diagnostic::ConfigError;
-use crate::directive::loadbalance::network;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::key::DEFAULT_PORT;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
-use crate::zone::list;
+use portolan_corefile::address::split_host_port;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::key::DEFAULT_PORT;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::values::network;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::zone::list;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("transfer [ZONES...]")
     .shaped(TomlShape::Tables)

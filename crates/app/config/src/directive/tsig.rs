@@ -8,16 +8,16 @@ use portolan_proto::Rtype;
 use portolan_tsig::TsigAlgorithm;
 use portolan_tsig::TsigKey;
 
-use crate::diagnostic::ConfigError;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::mnemonic;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
-use crate::zone::list;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::mnemonic;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::zone::list;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")
     .arguments(&[ArgumentForm::words("zones")])

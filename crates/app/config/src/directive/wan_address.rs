@@ -8,18 +8,18 @@ use portolan_target::WanProtocol;
 use portolan_target::WanServer;
 use portolan_target::WanSettings;
 
-use crate::address::ListenAddress;
-use crate::diagnostic::ConfigError;
-use crate::directive::health::read_address;
-use crate::directive::pool::read_number;
-use crate::form::ArgumentForm;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlShape;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::words::ArgumentCursor;
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_address;
+use portolan_corefile::values::read_number;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("wan-address")
     .shaped(TomlShape::Process)

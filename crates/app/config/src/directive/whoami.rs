@@ -1,10 +1,10 @@
 //! `whoami`: responds with the client's address and port.
 
-use crate::directive::debug;
-use crate::form::DirectiveForm;
-use crate::position::Located;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_flag;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("whoami");
 
@@ -18,5 +18,5 @@ pub(crate) fn setup(
     scope: &mut DirectiveScope<'_>,
     written: &[&RawDirective],
 ) -> Option<Located<()>> {
-    debug::setup(scope, written)
+    read_flag(scope, written)
 }

@@ -1,15 +1,15 @@
 //! Parses the body of a server block: directives and their properties.
 
 use crate::catalog;
-use crate::diagnostic::ConfigError;
 use crate::directive::form_of;
-use crate::form::DirectiveForm;
 use crate::parser::CorefileParser;
 use crate::parser::not_closed;
-use crate::position::SourcePosition;
-use crate::token::RawDirective;
-use crate::token::RawProperty;
-use crate::token::Token;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::RawProperty;
+use portolan_corefile::token::Token;
 
 impl CorefileParser<'_> {
     /// Parses directives up to the closing brace of the block that starts at `braced`, or to the

@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 use portolan_text::file;
 
-use crate::diagnostic::ConfigError;
-use crate::env::EnvExpansion;
-use crate::env::expand_all;
-use crate::lexer::lex;
 use crate::load::decode_config_text;
 use crate::parser::CorefileParser;
-use crate::position::SourcePosition;
-use crate::token::Token;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::env::EnvExpansion;
+use portolan_corefile::env::expand_all;
+use portolan_corefile::lexer::lex;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::token::Token;
 
 impl CorefileParser<'_> {
     /// Processes an `import` whose keyword was just consumed.

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::token::Token;
+use portolan_corefile::token::Token;
 
 /// A stack of token sources, with the innermost import on top.
 #[derive(Debug)]

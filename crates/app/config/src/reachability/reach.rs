@@ -18,15 +18,15 @@ use super::has_traefik;
 use super::reached;
 use crate::directive::DirectiveOccurrence;
 use crate::directive::ServerBlock;
-use crate::directive::fallthrough::Fallthrough;
 use crate::directive::forward::ForwardStanza;
 use crate::directive::rewrite::NameMatchKind;
 use crate::directive::rewrite::RewriteAction;
 use crate::directive::template::Template;
-use crate::position::Located;
-use crate::position::SourcePosition;
-use crate::zone::ancestors;
-use crate::zone::list;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::zone::ancestors;
+use portolan_corefile::zone::list;
 
 /// The number of zones and directives above which a block is too large for sampling.
 const MAX_SAMPLED: usize = 500;

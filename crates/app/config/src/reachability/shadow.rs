@@ -7,10 +7,10 @@ use portolan_proto::Name;
 
 use crate::directive::ServerBlock;
 use crate::directive::bind::BindTarget;
-use crate::key::Scheme;
-use crate::position::Located;
-use crate::position::SourcePosition;
-use crate::zone::ancestors;
+use portolan_corefile::key::Scheme;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::zone::ancestors;
 
 /// Records in each block which of the zones that it mentions go to another block.
 pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::catalog::directive_names;
-use crate::diagnostic::ConfigWarning;
 use crate::load::LoadOptions;
 use crate::load::LoadedConfig;
 use crate::load::load_corefile;
+use portolan_corefile::diagnostic::ConfigWarning;
 
 fn load(text: &str) -> LoadedConfig {
     let env = |_: &str| None;

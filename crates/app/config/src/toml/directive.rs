@@ -4,18 +4,18 @@
 use toml::de::DeTable;
 use toml::de::DeValue;
 
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::ArgumentKind;
-use crate::form::DirectiveForm;
-use crate::form::PropertyForm;
-use crate::form::TomlValueKind;
-use crate::suggestion::suggestion;
-use crate::token::RawDirective;
-use crate::token::RawProperty as Line;
-use crate::token::Token;
 use crate::toml::source::TomlNode;
 use crate::toml::source::TomlSource;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::ArgumentKind;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlValueKind;
+use portolan_corefile::suggestion::suggestion;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::RawProperty as Line;
+use portolan_corefile::token::Token;
 
 /// A builder that translates a TOML table into a Corefile directive.
 struct DirectiveBuilder<'d, 's, 'a> {
@@ -312,7 +312,7 @@ impl DirectiveBuilder<'_, '_, '_> {
 mod tests {
     use super::*;
     use crate::directive::FORMS;
-    use crate::form::TomlShape;
+    use portolan_corefile::form::TomlShape;
 
     #[test]
     fn every_key_is_documented_in_the_toml_reference() {

@@ -5,17 +5,17 @@ use toml::de::DeTable;
 use toml::de::DeValue;
 
 use crate::directive::FORMS;
-use crate::form::DirectiveForm;
-use crate::form::TomlShape;
 use crate::lint;
-use crate::token::RawBlock;
-use crate::token::RawDirective;
-use crate::token::Token;
 use crate::toml::directive;
 use crate::toml::shape;
 use crate::toml::source::TomlNode;
 use crate::toml::source::TomlSource;
-use crate::zone::ZoneSpec;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::zone::ZoneSpec;
 
 /// Translates one `[[server]]` table. Returns `None` if it is not a table or has no `zones` key.
 pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<RawBlock> {

@@ -4,13 +4,13 @@ use toml::de::DeValue;
 
 use crate::directive::FORMS;
 use crate::directive::form_of;
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentKind;
-use crate::form::DirectiveForm;
-use crate::form::TomlShape;
-use crate::form::TomlValueKind;
 use crate::toml::source::TomlNode;
 use crate::toml::source::TomlSource;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentKind;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::TomlValueKind;
 
 /// Reports a directive that should be a table, with the correct syntax.
 pub(super) fn explain_table(

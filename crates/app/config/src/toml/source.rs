@@ -6,13 +6,13 @@ use toml::Spanned;
 use toml::de::DeInteger;
 use toml::de::DeValue;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
-use crate::env::EnvExpansion;
-use crate::env::expand_all;
-use crate::environment::Env;
-use crate::position::SourcePosition;
-use crate::token::Token;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::env::EnvExpansion;
+use portolan_corefile::env::expand_all;
+use portolan_corefile::environment::Env;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::token::Token;
 
 const STRIDE: usize = 128;
 

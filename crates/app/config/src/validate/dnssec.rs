@@ -2,9 +2,9 @@
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
 
 impl ServerBlock {
     /// Returns whether the block serves a zone with this apex, or would if `auto` found its file.

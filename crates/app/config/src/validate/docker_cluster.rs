@@ -6,13 +6,13 @@ use portolan_proto::Name;
 use portolan_text::NamePattern;
 use portolan_text::PatternSegment;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::ClusterOptions;
 use crate::directive::docker_cluster::DockerCluster;
-use crate::position::Located;
-use crate::zone::list;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::position::Located;
+use portolan_corefile::zone::list;
 
 /// Reports clusters that would bind the same port. Identical directives share one cluster and do
 /// not conflict.

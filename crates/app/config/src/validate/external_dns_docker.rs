@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::errors::ReportLevel;
-use crate::duration::SignedDuration;
-use crate::environment::Env;
-use crate::position::Located;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::duration::SignedDuration;
+use portolan_corefile::environment::Env;
+use portolan_corefile::position::Located;
 
 /// Process-wide settings from the environment variables of external-dns-docker.
 #[derive(Default)]

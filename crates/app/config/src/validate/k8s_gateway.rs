@@ -2,8 +2,8 @@
 
 use portolan_proto::Name;
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
+use portolan_corefile::diagnostic::Diagnostics;
 
 /// Warns of `publish_only` without a publisher, and of domains that no source can fill.
 pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::diagnostic::Diagnostics;
-use crate::diagnostic::IgnoredExtent;
 use crate::directive::ServerBlock;
-use crate::key::Scheme;
 use crate::overlap::bind_targets;
-use crate::position::Located;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::key::Scheme;
+use portolan_corefile::position::Located;
 
 /// Warns about each directive that differs from the one that its listener uses.
 pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {

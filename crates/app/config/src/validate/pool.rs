@@ -2,10 +2,10 @@
 
 use portolan_target::MAX_HOST_ADDRESSES;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
-use crate::position::Located;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::position::Located;
 
 /// Checks that all pools together are not too large.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {

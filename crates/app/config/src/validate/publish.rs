@@ -2,12 +2,12 @@
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::publish;
-use crate::environment::Env;
-use crate::position::Located;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::environment::Env;
+use portolan_corefile::position::Located;
 
 /// Adds the publishers configured by environment variables, unless the configuration already has
 /// one.

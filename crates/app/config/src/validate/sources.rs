@@ -1,9 +1,9 @@
 //! The limit on the directives that provide local names.
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
-use crate::position::Located;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::position::Located;
 
 /// The record table has layers for 32,768 sources, and those of two configurations run side by
 /// side during a reload.

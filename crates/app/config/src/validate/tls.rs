@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
-use crate::diagnostic::IgnoredExtent;
 use crate::directive::ServerBlock;
 use crate::directive::tls::ClientAuth;
 use crate::directive::tls::USAGE;
-use crate::key::Scheme;
-use crate::key::ServerBlockKey;
-use crate::position::Located;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::key::Scheme;
+use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::position::Located;
 
 /// Checks that every encrypted listener has a certificate, and that every `tls`, `https` and `quic`
 /// directive has a listener.

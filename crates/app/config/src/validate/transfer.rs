@@ -2,9 +2,9 @@
 
 use portolan_proto::Name;
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
-use crate::zone::list;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::zone::list;
 
 /// Warns about each `transfer` directive that covers none of the block's zones.
 pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use portolan_proto::Name;
 use portolan_tsig::TsigKey;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
-use crate::position::Located;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::position::Located;
 
 impl ServerBlock {
     /// Returns whether any directive of the block refers to a TSIG key.

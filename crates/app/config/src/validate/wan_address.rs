@@ -1,8 +1,8 @@
 //! Detects uses of the public address in a configuration without `wan-address`.
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
 use crate::directive::publish::PublishTarget;
+use portolan_corefile::diagnostic::Diagnostics;
 
 /// Warns if a block uses the public address. Called only if no `wan-address` is configured.
 pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagnostics) {

@@ -1,7 +1,7 @@
 //! Checks that the name servers of a `zone` directive have addresses.
 
-use crate::diagnostic::Diagnostics;
 use crate::directive::ServerBlock;
+use portolan_corefile::diagnostic::Diagnostics;
 
 /// Warns about name servers without an address if no directive provides this host's address.
 pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {

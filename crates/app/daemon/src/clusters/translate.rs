@@ -5,8 +5,6 @@ use std::net::SocketAddr;
 use portolan_cluster as cluster;
 use portolan_config as config;
 
-use crate::translate;
-
 /// Returns the part of the member's configuration that identifies it across reloads, or `None` if
 /// clustering is disabled.
 pub(crate) fn identity(directive: &config::DockerCluster) -> Option<cluster::ClusterConfig> {
@@ -29,7 +27,7 @@ pub(super) fn member_config(from: &config::DockerCluster) -> cluster::ClusterCon
         name: cluster
             .node_name
             .clone()
-            .unwrap_or_else(translate::host_name),
+            .unwrap_or_else(portolan_server::host_name),
         bind: SocketAddr::new(cluster.bind_address, cluster.port),
         advertise: cluster
             .advertise

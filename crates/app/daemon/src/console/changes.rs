@@ -8,7 +8,7 @@ use super::format_timestamp;
 use super::owner::owner;
 use super::parameters;
 use super::parameters::ParameterError;
-use crate::change_log::ChangeLogEntry;
+use portolan_table::change_history::ChangeLogEntry;
 
 impl Console {
     /// Returns the requested page of recently added and removed names, newest first.

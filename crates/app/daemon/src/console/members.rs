@@ -12,7 +12,7 @@ use super::ConsoleState;
 use super::is_forward_name;
 use super::parameters;
 use super::parameters::ParameterError;
-use crate::change_log::ChangeLogEntry;
+use portolan_table::change_history::ChangeLogEntry;
 
 impl Console {
     /// Returns the requested page of cluster members.

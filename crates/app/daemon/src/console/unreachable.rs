@@ -26,7 +26,7 @@ use super::hidden::NOT_ASKED;
 use super::hidden::RowsOfName;
 use crate::active_config::ActiveBlock;
 use crate::active_config::ConfigLayout;
-use crate::builder::TableObserver;
+use portolan_table::writer::TableObserver;
 
 const UNREACHABLE_NAME: ProblemKind = ProblemKind::notice("unreachable_name");
 

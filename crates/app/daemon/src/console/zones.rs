@@ -75,7 +75,7 @@ pub(super) fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
         Err(Unavailable::Expired) => return ZoneState::Expired,
     };
     let has = |name: &Name, rtype| content.rrset(name, rtype).is_some();
-    let above = std::iter::successors(Some(name.clone()), Name::parent);
+    let above = name.ancestors();
     let above = above.take_while(|above| above.is_within(&zone.apex));
     match above
         .filter(|it| *it != zone.apex && has(it, Rtype::NS))
@@ -100,7 +100,7 @@ pub(super) fn deeper_name(zone: &ActiveZone, name: &Name) -> Option<DeeperName> 
     if own.as_ref() == Some(name) {
         return None;
     }
-    let path = std::iter::successors(Some(name.clone()), Name::parent);
+    let path = name.ancestors();
     let covered = path.take_while(|it| *it != zone.apex).find_map(|top| {
         let wildcard = top.parent()?.wildcard_child()?;
         let has = |rtype| content.rrset(&wildcard, rtype).is_some();

@@ -33,7 +33,6 @@ use crate::clusters;
 use crate::hooks;
 use crate::hooks::ErrorHook;
 use crate::hooks::QueryLogs;
-use crate::location::ConfigLocation;
 use crate::pipeline;
 use crate::pipeline::BlockPipeline;
 use crate::pipeline::LocalNames;
@@ -41,6 +40,7 @@ use crate::pipeline::ZoneContext;
 use crate::publish;
 use crate::services::SharedServices;
 use crate::translate;
+use portolan_corefile::location::ConfigLocation;
 
 /// The builder of a new generation.
 pub(super) struct GenerationBuilder<'a> {

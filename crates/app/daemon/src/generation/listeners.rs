@@ -24,10 +24,10 @@ use portolan_server::Stage;
 use portolan_server::TrustedProxies;
 
 use crate::addresses;
-use crate::location::ConfigLocation;
 use crate::services::SharedServices;
 use crate::tls;
 use crate::translate;
+use portolan_corefile::location::ConfigLocation;
 
 /// The settings of all listeners of a configuration.
 #[derive(Default)]

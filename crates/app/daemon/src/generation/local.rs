@@ -12,11 +12,11 @@ use portolan_table::LayerId;
 use super::next::PendingGeneration;
 use super::next::RetainedState;
 use super::source_set::SourceSet;
-use crate::location::ConfigLocation;
 use crate::services::SharedServices;
 use crate::source::RunningSource;
 use crate::source::SourceConfig;
 use crate::startup::AwaitedSources;
+use portolan_corefile::location::ConfigLocation;
 
 /// The name sources of a server block and their table layers.
 pub(super) struct BlockSources {

@@ -31,7 +31,7 @@ pub(super) fn limiter(blocks: &[&ServerBlock], parts: &SharedServices) -> Arc<Ra
         for block in blocks {
             let own: HashSet<&Name> = block.rrl.iter().flat_map(|it| &it.zones).collect();
             let others = block.zones().filter(|zone| {
-                let mut enclosing = std::iter::successors(Some((*zone).clone()), Name::parent);
+                let mut enclosing = zone.ancestors();
                 !enclosing.any(|it| own.contains(&it))
             });
             zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));

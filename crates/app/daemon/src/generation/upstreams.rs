@@ -10,9 +10,9 @@ use portolan_forward as forward;
 use portolan_proto::Name;
 use tokio_util::sync::CancellationToken;
 
-use crate::location::ConfigLocation;
 use crate::services::SharedServices;
 use crate::translate;
+use portolan_corefile::location::ConfigLocation;
 
 /// The caches of a generation, by the zones of their server blocks.
 #[derive(Default)]

@@ -6,7 +6,6 @@ use portolan_config::ServerBlock;
 use portolan_server::ChaosStage;
 use portolan_server::Stage;
 
-use crate::translate;
 use crate::version::VERSION;
 
 /// Returns the `chaos` stage if the block contains the directive.
@@ -17,7 +16,7 @@ pub(super) fn stages(block: &ServerBlock) -> Vec<Arc<dyn Stage>> {
         Arc::new(ChaosStage::new(
             &version,
             &chaos.authors,
-            &translate::host_name(),
+            &portolan_server::host_name(),
         )) as _
     });
     chaos.collect()

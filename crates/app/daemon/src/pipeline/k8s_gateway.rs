@@ -143,6 +143,6 @@ impl Stage for GatewayStage {
 
 impl fmt::Debug for GatewayStage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Gateways").field(&self.zones).finish()
+        f.debug_tuple("GatewayStage").field(&self.zones).finish()
     }
 }

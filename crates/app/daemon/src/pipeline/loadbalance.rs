@@ -18,7 +18,7 @@ use portolan_server::ResponseFilter;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::location::ConfigLocation;
+use portolan_corefile::location::ConfigLocation;
 
 const BAD_WEIGHTS_FILE: ProblemKind = ProblemKind::warning("bad_weights_file");
 

@@ -6,11 +6,9 @@ use portolan_config::ServerBlock;
 use portolan_server::NsidFilter;
 use portolan_server::ResponseFilter;
 
-use crate::translate;
-
 /// Returns the `nsid` response filter if the block contains the directive.
 pub(super) fn response_filter(block: &ServerBlock) -> Option<Arc<dyn ResponseFilter>> {
     let name = block.nsid.as_ref()?.value.clone();
-    let name = name.unwrap_or_else(translate::host_name);
+    let name = name.unwrap_or_else(portolan_server::host_name);
     Some(Arc::new(NsidFilter(name)))
 }

@@ -68,7 +68,7 @@ impl PoolSelector {
     /// Returns the pool for `name`, or for the closest wildcard above it.
     fn find(&self, name: &Name) -> Option<Guard<Arc<PoolDefinition>>> {
         let pool = self.0.get(name).or_else(|| {
-            let mut above = std::iter::successors(name.parent(), Name::parent);
+            let mut above = name.ancestors().skip(1);
             above.find_map(|name| self.0.get(&name.wildcard_child()?))
         });
         pool.map(|pool| pool.load())

@@ -54,8 +54,8 @@ use self::serials::SerialRegistry;
 use self::signing::SigningServices;
 pub(super) use self::synthesized::aliases;
 use crate::active_zones::ActiveZones;
-use crate::builder::BuilderHandle;
-use crate::readiness::ReadinessGate;
+use portolan_table::writer::BuilderHandle;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// The services that load zones and keep them up to date, shared across reloads.
 pub(crate) struct ZoneServices {

@@ -1,19 +1,19 @@
 //! The services and context with which sources are started.
 
-use portolan_feed::SourceFeed;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
+use portolan_table::SourceFeed;
 use portolan_table::WildcardDepth;
 use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::builder::BuilderHandle;
 use crate::clusters::RunningMember;
 use crate::network::NetworkMonitor;
-use crate::readiness::ReadinessGate;
+use portolan_table::writer::BuilderHandle;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// The services that all name sources share.
 pub(crate) struct SourceServices {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
-use portolan_feed::DesiredState;
-use portolan_feed::PublisherElection;
 use portolan_server::LocalLayer;
 use portolan_server::LookupLog;
+use portolan_table::DesiredState;
 use portolan_table::LayerId;
+use portolan_table::PublisherElection;
 use tokio::sync::watch;
 
 use super::context::SourceContext;

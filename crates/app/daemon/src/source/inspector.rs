@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::change_log::now;
+use portolan_table::change_history::now;
 
 /// A handle for looking up details about a source's names. Nothing is cached: files are read and
 /// engines are queried on demand.

@@ -1,8 +1,8 @@
 //! The data that sources provide to publishers with `names all` or `publish_only`.
 
 use portolan_config::ServerBlock;
-use portolan_feed::DesiredState;
-use portolan_feed::SourceFeed;
+use portolan_table::DesiredState;
+use portolan_table::SourceFeed;
 use tokio::sync::watch;
 
 /// One source's input to the collector that merges a block's names for its publishers.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_feed::DesiredState;
-use portolan_feed::PublisherElection;
 use portolan_kubernetes::KubernetesHandle;
+use portolan_table::DesiredState;
 use portolan_table::LayerId;
+use portolan_table::PublisherElection;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -20,8 +20,8 @@ use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
 use super::layers::derived;
 use super::publish_input::PublishInput;
-use crate::builder::BuilderHandle;
 use crate::clusters::RunningMember;
+use portolan_table::writer::BuilderHandle;
 
 /// A running name source and its layer.
 pub(crate) struct RunningSource {

@@ -13,7 +13,7 @@ use portolan_wan::WanMonitor;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::change_log::now;
+use portolan_table::change_history::now;
 
 /// Returns the full state of the public address as JSON.
 pub(crate) fn document(wan: &WanMonitor) -> Value {

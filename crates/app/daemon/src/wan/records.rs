@@ -14,8 +14,8 @@ use tokio::sync::Notify;
 
 use crate::active_config::ConfigLayout;
 use crate::addresses::from_rdata;
-use crate::builder::BuilderHandle;
-use crate::builder::TableObserver;
+use portolan_table::writer::BuilderHandle;
+use portolan_table::writer::TableObserver;
 
 /// Wakes a task when the record table changes.
 #[derive(Default)]

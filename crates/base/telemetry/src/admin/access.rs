@@ -127,7 +127,7 @@ impl AccessPolicy {
 
 impl fmt::Debug for AccessPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Readers")
+        f.write_str("AccessPolicy")
     }
 }
 

@@ -155,7 +155,7 @@ impl RouteHandler {
 
 impl fmt::Debug for RouteHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Handler")
+        f.write_str("RouteHandler")
     }
 }
 

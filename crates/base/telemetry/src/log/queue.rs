@@ -134,7 +134,7 @@ impl LogQueue {
 
 impl fmt::Debug for LogQueue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Queue")
+        f.debug_struct("LogQueue")
             .field("dropped", &self.dropped)
             .finish_non_exhaustive()
     }

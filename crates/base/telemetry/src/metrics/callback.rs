@@ -61,7 +61,7 @@ impl Collector for CallbackMetric {
 
 impl fmt::Debug for CallbackMetric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reading")
+        f.debug_struct("CallbackMetric")
             .field("name", &self.desc.fq_name)
             .finish_non_exhaustive()
     }

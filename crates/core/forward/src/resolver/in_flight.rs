@@ -207,7 +207,7 @@ impl InFlightQueries {
 
 impl fmt::Debug for InFlightQueries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InFlight")
+        f.debug_struct("InFlightQueries")
             .field("entries", &self.lock().entries.len())
             .finish_non_exhaustive()
     }

@@ -84,6 +84,6 @@ impl Eq for TlsPeer {}
 
 impl fmt::Debug for TlsPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Proof").field(&self.server_name).finish()
+        f.debug_tuple("TlsPeer").field(&self.server_name).finish()
     }
 }

@@ -58,6 +58,6 @@ impl TlsConnectors {
 
 impl std::fmt::Debug for TlsConnectors {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Connectors").finish_non_exhaustive()
+        f.debug_struct("TlsConnectors").finish_non_exhaustive()
     }
 }

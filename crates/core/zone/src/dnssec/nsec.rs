@@ -70,7 +70,7 @@ pub(crate) fn successor(name: &Name, apex: &Name) -> Name {
 
 /// Returns the first name in canonical order that follows `name` and all of its descendants.
 pub(crate) fn after_descendants(name: &Name, apex: &Name) -> Name {
-    let names = std::iter::successors(Some(name.clone()), Name::parent);
+    let names = name.ancestors();
     let next = names
         .take_while(|name| name != apex)
         .find_map(|name| next_sibling(&name));

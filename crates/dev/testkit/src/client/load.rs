@@ -410,7 +410,7 @@ impl LoadState {
 
 impl std::fmt::Debug for LoadState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shared")
+        f.debug_struct("LoadState")
             .field("account", &self.log)
             .field("patience", &self.timeout)
             .finish_non_exhaustive()

@@ -98,7 +98,7 @@ fn truncation_at_any_byte_is_detected() {
 fn every_ttl_is_kept() {
     let signature = "15 2 60 20300101000000 20200101000000 7 example.org. AQID";
     let text = format!(
-        "{MARK}1\n{CONFIRMED}1\n{RECORDS}6\n@ 0 SOA a b 1 2 3 4 5\n@ 2147483647 NS a\n\
+        "{VERSION_PREFIX}1\n{CONFIRMED_PREFIX}1\n{RECORDS_PREFIX}6\n@ 0 SOA a b 1 2 3 4 5\n@ 2147483647 NS a\n\
          @ 0 RRSIG SOA {signature}\n@ 2147483647 RRSIG NS {signature}\n\
          a 7 A 192.0.2.1\na 8 AAAA 2001:db8::1\n"
     );

@@ -16,11 +16,11 @@ use std::time::Duration;
 use std::time::Instant;
 
 use bytes::Bytes;
-use portolan_feed::DesiredBySource;
-use portolan_feed::DesiredRecord;
-use portolan_feed::JobLeader;
-use portolan_feed::JobOffers;
-use portolan_feed::PeerPublishState;
+use portolan_table::DesiredBySource;
+use portolan_table::DesiredRecord;
+use portolan_table::JobLeader;
+use portolan_table::JobOffers;
+use portolan_table::PeerPublishState;
 
 use super::MAX_MEMBERS;
 use super::OutgoingMessage;

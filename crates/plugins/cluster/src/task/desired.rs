@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use portolan_feed::DesiredBySource;
-use portolan_feed::DesiredState;
+use portolan_table::DesiredBySource;
+use portolan_table::DesiredState;
 use portolan_table::RecordSource;
 use portolan_table::SourceCaption;
 use tokio::sync::watch;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use portolan_feed::FeedSubscription;
 use portolan_table::ChangeBatch;
+use portolan_table::FeedSubscription;
 use portolan_table::RecordSource;
 use portolan_table::SourceCaption;
 use portolan_table::SourceChange;

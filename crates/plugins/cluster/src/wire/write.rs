@@ -1,10 +1,10 @@
 //! Encoding of cluster messages.
 
 use bytes::Bytes;
-use portolan_feed::DesiredRecord;
-use portolan_feed::Precedence;
-use portolan_feed::ProviderSpecific;
 use portolan_proto::Rdata;
+use portolan_table::DesiredRecord;
+use portolan_table::Precedence;
+use portolan_table::ProviderSpecific;
 use portolan_table::RecordRow;
 
 use super::DesiredSet;

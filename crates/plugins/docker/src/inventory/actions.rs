@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_feed::DesiredRecord;
+use portolan_table::DesiredRecord;
 use portolan_table::RecordSource;
 use portolan_table::SourceChange;
 

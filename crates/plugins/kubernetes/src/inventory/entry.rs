@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_feed::DesiredRecord;
-use portolan_feed::Precedence;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
+use portolan_table::DesiredRecord;
+use portolan_table::Precedence;
 use portolan_table::RecordRow;
 use tokio::time::Instant;
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use portolan_feed::MAX_PROPERTIES;
-use portolan_feed::MAX_PROPERTY_LENGTH;
+use portolan_table::MAX_PROPERTIES;
+use portolan_table::MAX_PROPERTY_LENGTH;
 
 use super::ObjectReader;
 use crate::outcome::OmissionReason;

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_feed::DesiredRecord;
-use portolan_feed::ProviderSpecific;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
+use portolan_table::DesiredRecord;
+use portolan_table::ProviderSpecific;
 
 use super::AddressRange;
 use super::NameState;

@@ -1,6 +1,6 @@
 //! Property tests of the planner on random zones and desired records.
 
-use portolan_feed::Precedence;
+use portolan_table::Precedence;
 use rand::RngExt as _;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_feed::DesiredBySource;
-use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
+use portolan_table::DesiredBySource;
+use portolan_table::DesiredRecord;
 
 use super::ChangeOp;
 use super::NameState;

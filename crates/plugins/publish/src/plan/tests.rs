@@ -4,8 +4,8 @@
 //! adopted one, or nothing for no owner. `A - [me]` is an ownership record without its RRset, and
 //! `/60` is a TTL other than 300.
 
-use portolan_feed::DesiredRecord;
-use portolan_feed::Precedence;
+use portolan_table::DesiredRecord;
+use portolan_table::Precedence;
 
 use super::*;
 use crate::model::ModelZone;

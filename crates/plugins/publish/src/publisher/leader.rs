@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_feed::JobLeader;
-use portolan_feed::PeerPublishState;
-use portolan_feed::PublisherElection;
+use portolan_table::JobLeader;
+use portolan_table::PeerPublishState;
+use portolan_table::PublisherElection;
 use ring::digest;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_feed::DesiredBySource;
 use portolan_proto::Name;
+use portolan_table::DesiredBySource;
 use tokio::sync::watch;
 
 use super::ManagedZone;

@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 
-use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
+use portolan_table::DesiredRecord;
 use portolan_target::AddressTarget;
 use portolan_target::PublicAddresses;
 use portolan_target::PublicRecord;

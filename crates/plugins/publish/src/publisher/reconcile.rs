@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_feed::DesiredRecord;
 use portolan_proto::Name;
+use portolan_table::DesiredRecord;
 use tokio::time::Instant;
 
 use super::CycleResult;

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use portolan_feed::DesiredBySource;
-use portolan_feed::DesiredRecord;
-use portolan_feed::Precedence;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
+use portolan_table::DesiredBySource;
+use portolan_table::DesiredRecord;
+use portolan_table::Precedence;
 
 use super::CycleResult;
 use super::ManagedZone;

@@ -5,12 +5,12 @@ use std::sync::MutexGuard;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
 
-use portolan_feed::DesiredState;
-use portolan_feed::JobLeader;
-use portolan_feed::Precedence;
-use portolan_feed::PublisherElection;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
+use portolan_table::DesiredState;
+use portolan_table::JobLeader;
+use portolan_table::Precedence;
+use portolan_table::PublisherElection;
 use portolan_table::RecordSource;
 use portolan_zone::Zone;
 use prometheus::Registry;

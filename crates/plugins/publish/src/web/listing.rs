@@ -6,12 +6,12 @@ use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 
-use portolan_feed::ProviderSpecific;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
+use portolan_table::ProviderSpecific;
 use serde_json::Value;
 
 use crate::ownership;

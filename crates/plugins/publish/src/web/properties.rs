@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_feed::ProviderSpecific;
+use portolan_table::ProviderSpecific;
 use serde_json::Value;
 use serde_json::json;
 

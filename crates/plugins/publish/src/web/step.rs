@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_feed::ProviderSpecific;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
+use portolan_table::ProviderSpecific;
 
 use super::listing::ListedRecord;
 use super::listing::ListedRecords;

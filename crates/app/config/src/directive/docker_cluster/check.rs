@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use portolan_proto::is_private;
 
 use crate::directive::docker_cluster::cluster::ClusterOptions;
-use crate::position::SourcePosition;
-use crate::scope::DirectiveScope;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
 
 /// The maximum number of seeds that a member uses.
 const MAX_SEEDS: usize = 64;

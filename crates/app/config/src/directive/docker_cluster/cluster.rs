@@ -7,15 +7,15 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::secret::ClusterSecret;
 use crate::directive::docker_cluster::values;
 use crate::directive::docker_cluster::values::ClusterAddress;
 use crate::directive::docker_cluster::values::ClusterSeed;
 use crate::directive::docker_cluster::values::DEFAULT_DISCOVERY_PORT;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
-use crate::words::is_true;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::words::is_true;
 
 /// The cluster settings of `docker-cluster`, which share names with other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,21 +1,21 @@
 //! The environment variables of `docker-cluster`. They override the file, and an empty one is
 //! treated as unset.
 
+use portolan_corefile::host_ip::host_of_environment;
 use portolan_proto::Name;
 use portolan_text::unquoted;
 use portolan_text::words;
 
 use crate::directive::docker_cluster::DockerCluster;
 use crate::directive::docker_cluster::DockerEndpoint;
-use crate::directive::docker_cluster::HostAddresses;
 use crate::directive::docker_cluster::bad_endpoint;
 use crate::directive::docker_cluster::cluster::ClusterOptions;
 use crate::directive::docker_cluster::values;
-use crate::directive::unknown_action::UnknownAction;
-use crate::directive::unknown_action::VALID_ACTIONS;
-use crate::position::SourcePosition;
-use crate::scope::DirectiveScope;
-use crate::words::is_true;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::VALID_ACTIONS;
+use portolan_corefile::words::is_true;
 
 /// Applies all variables. Errors name the variable, and are reported at the position of the
 /// directive.
@@ -73,21 +73,6 @@ fn apply_host_name(
             format!("invalid JOYRIDE_HOSTNAME env var: {text}: it has no effect"),
         ),
     }
-}
-
-/// Parses `HOSTIP`, or returns `None` if it is not set.
-pub(crate) fn host_of_environment(
-    scope: &mut DirectiveScope<'_>,
-    position: &SourcePosition,
-) -> Option<HostAddresses> {
-    let value = scope.variable("HOSTIP")?;
-    let host = HostAddresses::parse(words(&value));
-    Some(host.unwrap_or_else(|text| {
-        let message = format!("invalid HOSTIP env var: {text} (expected an IP address)");
-        scope.error_in(position, message);
-        // This placeholder is never used, because loading fails.
-        HostAddresses::detected()
-    }))
 }
 
 /// Applies the deprecated variables of Joyride 1, which the current ones override.

@@ -7,12 +7,12 @@ use portolan_text::NamePattern;
 use portolan_text::PatternSegment;
 use portolan_text::Placeholder;
 
-use crate::diagnostic::ConfigError;
 use crate::directive::docker_cluster::DockerCluster;
-use crate::scope::DirectiveScope;
-use crate::suggestion::suggestion;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::suggestion::suggestion;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
 
 /// Parses a `names`, `names_of`, `only` or `target` property.
 pub(super) fn read_property(

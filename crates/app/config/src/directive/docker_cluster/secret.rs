@@ -3,11 +3,11 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::position::SourcePosition;
-use crate::scope::DirectiveScope;
-use crate::secret_file::SecretFileError;
-use crate::secret_file::read_file;
-use crate::token::Token;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::secret_file::SecretFileError;
+use portolan_corefile::secret_file::read_file;
+use portolan_corefile::token::Token;
 
 /// A key or passphrase that encrypts the traffic between cluster members. `Debug` hides its value.
 #[derive(Clone, PartialEq, Eq, Hash)]

@@ -13,10 +13,10 @@ use portolan_expression::parse_range;
 use portolan_proto::Name;
 use portolan_text::words;
 
-use crate::address::split_host_port;
-use crate::duration::SignedDuration;
-use crate::words::parse_integer;
-use crate::zone::parse_zones;
+use portolan_corefile::address::split_host_port;
+use portolan_corefile::duration::SignedDuration;
+use portolan_corefile::words::parse_integer;
+use portolan_corefile::zone::parse_zones;
 
 /// The address of an existing cluster member to join.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,21 +8,21 @@ use std::path::PathBuf;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 
-use crate::diagnostic::ConfigError;
 use crate::directive::forward::AllowFrom;
 use crate::directive::forward::DohMethod;
 use crate::directive::forward::ForwardPolicy;
 use crate::directive::forward::ForwardStanza;
 use crate::directive::forward::HealthCheck;
 use crate::directive::forward::TlsFiles;
-use crate::directive::loadbalance::network;
-use crate::foreign_syntax;
-use crate::form::ArgumentFallback;
-use crate::form::ArgumentForm;
-use crate::form::PropertyForm;
-use crate::mnemonic;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::foreign_syntax;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::mnemonic;
+use portolan_corefile::token::Token;
+use portolan_corefile::values::network;
+use portolan_corefile::words::ArgumentCursor;
 
 pub(super) fn read(
     words: &mut ArgumentCursor<'_>,

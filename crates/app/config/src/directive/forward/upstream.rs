@@ -7,10 +7,10 @@ use std::path::PathBuf;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::Diagnostics;
-use crate::foreign_syntax;
-use crate::foreign_syntax::hostname;
-use crate::position::SourcePosition;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::foreign_syntax;
+use portolan_corefile::foreign_syntax::hostname;
+use portolan_corefile::position::SourcePosition;
 
 /// One `TO` argument of a `forward` directive.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,17 +18,17 @@ use super::PublishKey;
 use super::secret;
 use super::secret::KeyIdentity;
 use super::values;
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
 use crate::directive::docker_cluster::DockerCluster;
 use crate::directive::docker_cluster::DockerEndpoint;
-use crate::directive::docker_cluster::parse_ttl;
 use crate::directive::tsig;
-use crate::duration::SignedDuration;
-use crate::environment::Env;
-use crate::key::DEFAULT_PORT;
-use crate::position::Located;
-use crate::zone::parse_zones;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::duration::SignedDuration;
+use portolan_corefile::environment::Env;
+use portolan_corefile::key::DEFAULT_PORT;
+use portolan_corefile::position::Located;
+use portolan_corefile::values::parse_ttl;
+use portolan_corefile::zone::parse_zones;
 
 /// The prefix of the flags that configure a single server.
 const SERVER_FLAG_PREFIX: &str = "rfc2136-";

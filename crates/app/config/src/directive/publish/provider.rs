@@ -12,10 +12,10 @@ use super::PublishUrl;
 use super::read;
 use super::read_all;
 use super::values;
-use crate::diagnostic::ConfigError;
-use crate::key::DEFAULT_PORT;
-use crate::scope::DirectiveScope;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::key::DEFAULT_PORT;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::words::ArgumentCursor;
 
 /// The port of DNS over TLS (RFC 9103 §7.3).
 const TLS_PORT: u16 = 853;

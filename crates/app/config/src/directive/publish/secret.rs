@@ -8,13 +8,13 @@ use portolan_proto::Name;
 use portolan_tsig::TsigAlgorithm;
 use portolan_tsig::TsigKey;
 
-use crate::diagnostic::ConfigError;
 use crate::directive::tsig;
 use crate::directive::tsig::key_file;
-use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
 
 /// The TSIG key with which a publisher signs its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,8 +14,8 @@ use super::PublishNetwork;
 use super::PublishPolicy;
 use super::PublishServer;
 use super::PublishTarget;
-use crate::address::split_host_port;
-use crate::foreign_syntax::hostname;
+use portolan_corefile::address::split_host_port;
+use portolan_corefile::foreign_syntax::hostname;
 
 /// The inclusive minimum and maximum of a duration, in seconds.
 #[derive(Clone, Copy, Debug)]

@@ -3,9 +3,9 @@
 use portolan_proto::OPTION_NSID;
 use portolan_proto::OPTION_SUBNET;
 
-use crate::diagnostic::ConfigError;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
 
 /// A rule that adds an EDNS option to a query, replaces it or removes it.
 #[derive(Clone, Debug, PartialEq, Eq)]

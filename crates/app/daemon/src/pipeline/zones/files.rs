@@ -26,8 +26,8 @@ use tokio_util::task::TaskTracker;
 
 use super::DirectiveZones;
 use super::SerialSource;
-use crate::location::ConfigLocation;
 use crate::translate;
+use portolan_corefile::location::ConfigLocation;
 
 /// The running `file` and `auto` directives. A reload keeps an unchanged directive running, with
 /// the zones that it last served.

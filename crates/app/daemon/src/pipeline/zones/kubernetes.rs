@@ -25,8 +25,8 @@ use tokio_util::task::TaskTracker;
 use super::DirectiveZones;
 use super::SerialSource;
 use super::synthesized;
-use crate::location::ConfigLocation;
 use crate::translate;
+use portolan_corefile::location::ConfigLocation;
 
 /// Returns the zones of a block's `k8s_gateway` directives, and keeps them in sync with `sources`
 /// until `stop` is cancelled.

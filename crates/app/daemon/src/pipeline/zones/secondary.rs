@@ -26,8 +26,8 @@ use tokio_util::task::TaskTracker;
 
 use super::DirectiveZones;
 use super::SerialSource;
-use crate::readiness::ReadinessGate;
 use crate::translate;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// The running `secondary` directives. A reload keeps the zones of an unchanged directive, and a
 /// changed directive starts with the zones of its predecessor.

@@ -45,7 +45,7 @@ use crate::dnssec::KeyFiles;
 use crate::dnssec::PRESIGNED;
 use crate::dnssec::earliest_plausible;
 use crate::dnssec::now;
-use crate::location::ConfigLocation;
+use portolan_corefile::location::ConfigLocation;
 
 /// The signing thread, metrics and per-block state that `dnssec` directives share across reloads.
 pub(super) struct SigningServices {

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 
 use super::DirectiveZones;
 use super::SerialSource;
-use crate::location::ConfigLocation;
+use portolan_corefile::location::ConfigLocation;
 
 /// Returns the zones of a block's `zone` directives, in order of precedence.
 pub(super) fn for_block(block: &ServerBlock) -> anyhow::Result<Vec<DirectiveZones>> {

@@ -22,8 +22,8 @@ use super::clock::now;
 use super::secondary_serials;
 use super::signing::SignerFactory;
 use super::zone_set::ZoneCoverage;
-use crate::builder::BuilderHandle;
-use crate::builder::TableObserver;
+use portolan_table::writer::BuilderHandle;
+use portolan_table::writer::TableObserver;
 
 /// Drives a block's zone assembler from all of its change sources.
 struct ZoneUpdater {

@@ -1,7 +1,6 @@
 //! A set of zones whose lookups do not depend on its size.
 
 use std::collections::HashSet;
-use std::iter::successors;
 
 use portolan_proto::Name;
 
@@ -20,7 +19,7 @@ impl ZoneCoverage {
 
     /// Returns whether a name is in one of the zones.
     pub(super) fn covers(&self, name: &Name) -> bool {
-        successors(Some(name.clone()), Name::parent).any(|it| self.zones.contains(&it))
+        name.ancestors().any(|it| self.zones.contains(&it))
     }
 
     /// Returns whether the zone at `apex` is within one of the zones, or contains one.
@@ -32,7 +31,7 @@ impl ZoneCoverage {
 impl<'n> FromIterator<&'n Name> for ZoneCoverage {
     fn from_iter<I: IntoIterator<Item = &'n Name>>(zones: I) -> Self {
         let zones: HashSet<Name> = zones.into_iter().cloned().collect();
-        let above = |zone: &Name| successors(zone.parent(), Name::parent);
+        let above = |zone: &Name| zone.ancestors().skip(1);
         let ancestors = zones.iter().flat_map(above).collect();
         Self { zones, ancestors }
     }

@@ -5,7 +5,6 @@ use portolan_docker as docker;
 use portolan_table::LayerId;
 
 use super::super::layers;
-use crate::translate;
 
 /// Returns the settings for derived names of the source in `layer`, or `None` if the directive has
 /// no patterns.
@@ -17,6 +16,6 @@ pub(super) fn derived(
     (!directive.names.is_empty()).then(|| docker::DerivedNames {
         layer: layers::derived(layer),
         patterns: directive.names.clone(),
-        node: node().unwrap_or_else(translate::host_name).into(),
+        node: node().unwrap_or_else(portolan_server::host_name).into(),
     })
 }

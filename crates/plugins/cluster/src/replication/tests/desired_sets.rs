@@ -1,10 +1,10 @@
 //! Tests of the desired sets that publishers get from other members.
 
-use portolan_feed::DesiredRecord;
-use portolan_feed::JobLeader;
-use portolan_feed::JobOffers;
-use portolan_feed::PeerPublishState;
-use portolan_feed::Precedence;
+use portolan_table::DesiredRecord;
+use portolan_table::JobLeader;
+use portolan_table::JobOffers;
+use portolan_table::PeerPublishState;
+use portolan_table::Precedence;
 use portolan_table::RecordSource;
 use portolan_table::SourceCaption;
 

@@ -1,0 +1,95 @@
+//! Limits on how far a configuration may expand.
+//!
+//! Imports, variables, address ranges and inherited zones can all turn little text into a lot of
+//! data. Each expansion is counted before it is performed.
+
+use ipnet::IpNet;
+
+use crate::diagnostic::ConfigError;
+use crate::diagnostic::Diagnostics;
+use crate::position::SourcePosition;
+use crate::token::RawBlock;
+use crate::token::Token;
+use crate::zone::reverse_zone_count;
+
+const MAX_WORDS: usize = 4_000_000;
+const MAX_BYTES: usize = 128 << 20;
+const MAX_ZONES: usize = 1_000_000;
+
+/// The directives and properties whose ranges are addresses of clients rather than zones.
+const ADDRESS_LISTS: [&str; 8] = [
+    "allow",
+    "allow_from",
+    "block",
+    "drop",
+    "expr",
+    "filter",
+    "prefer",
+    "to",
+];
+
+impl Diagnostics {
+    /// Adds words and their bytes to the budget. Returns whether loading may continue.
+    pub fn count_words(&mut self, words: usize, bytes: usize, at: &SourcePosition) -> bool {
+        self.budget.words += words;
+        self.budget.bytes += bytes;
+        let excess = if self.budget.words > MAX_WORDS {
+            format!("{MAX_WORDS} words")
+        } else if self.budget.bytes > MAX_BYTES {
+            format!("{} MiB of words", MAX_BYTES >> 20)
+        } else {
+            return !self.has_stopped();
+        };
+        let message = format!(
+            "the configuration expands to more than {excess}, counting imports and variables: \
+             import fewer or smaller files"
+        );
+        self.stop(ConfigError::parsing(at, message));
+        false
+    }
+
+    /// Adds zones to the budget. Returns whether loading may continue.
+    pub(crate) fn count_zones(&mut self, zones: usize, at: &SourcePosition) -> bool {
+        self.budget.zones = self.budget.zones.saturating_add(zones);
+        if self.budget.zones > MAX_ZONES {
+            let message = format!(
+                "more than {MAX_ZONES} zones: a block's zones are counted once for each 'bind' \
+                 address and once for each directive that lists no zones; split the block"
+            );
+            self.stop(ConfigError::parsing(at, message));
+        }
+        !self.has_stopped()
+    }
+}
+
+/// Counts the zones of all keys, and the reverse zones that address ranges in directives expand to.
+pub fn count_written_zones(blocks: &[RawBlock], sink: &mut Diagnostics) {
+    for block in blocks {
+        let binds = block.directives.iter().filter(|it| it.name.text == "bind");
+        let addresses = binds.map(|it| it.arguments.len()).sum::<usize>().max(1);
+        for key in &block.keys {
+            let zones = zones_of_range(key).unwrap_or(1);
+            if !sink.count_zones(zones.saturating_mul(addresses), &key.position) {
+                return;
+            }
+        }
+        for directive in &block.directives {
+            let properties = directive.block.iter().flatten();
+            let properties = properties.filter(|property| {
+                let is_named = |name: &&str| property.name.text.eq_ignore_ascii_case(name);
+                !ADDRESS_LISTS.iter().any(is_named)
+            });
+            let words = properties.flat_map(|property| &property.arguments);
+            for word in directive.arguments.iter().chain(words) {
+                if zones_of_range(word).is_some_and(|it| !sink.count_zones(it, &word.position)) {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+fn zones_of_range(word: &Token) -> Option<usize> {
+    let zone = crate::zone::ZoneSpec::split(&word.text).ok()?.zone;
+    zone.parse::<IpNet>().ok().map(reverse_zone_count)
+}

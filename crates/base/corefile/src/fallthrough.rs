@@ -1,0 +1,49 @@
+//! The properties `fallthrough [ZONES…]` and `fallthrough_unsupported`, which several directives
+//! share.
+
+use portolan_proto::Name;
+
+use crate::diagnostic::ConfigError;
+use crate::scope::DirectiveScope;
+use crate::token::Token;
+use crate::words::ArgumentCursor;
+
+/// A `fallthrough` property: the zones in which unknown names are passed to the next stage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fallthrough {
+    /// The zones that fall through. The root matches every name.
+    pub zones: Vec<Name>,
+}
+
+impl Fallthrough {
+    /// Returns whether an unknown `name` is passed to the next stage.
+    pub fn covers(&self, name: &Name) -> bool {
+        self.zones.iter().any(|zone| name.is_within(zone))
+    }
+
+    /// Parses the zones. No arguments means every name.
+    pub fn read(words: &mut ArgumentCursor<'_>) -> Result<Self, ConfigError> {
+        let tokens = words.rest();
+        let zones = if tokens.is_empty() {
+            vec![Name::root()]
+        } else {
+            words.zones(tokens)?
+        };
+        Ok(Self { zones })
+    }
+}
+
+/// Returns whether `fallthrough_unsupported` is set, and reports an error if it is set without
+/// `fallthrough`. `written` is the property's token, if present.
+pub fn unsupported(
+    scope: &mut DirectiveScope<'_>,
+    written: Option<&Token>,
+    fallthrough: Option<&Fallthrough>,
+) -> bool {
+    if let Some(token) = written
+        && fallthrough.is_none()
+    {
+        scope.error_at(token, "fallthrough_unsupported requires fallthrough");
+    }
+    written.is_some()
+}

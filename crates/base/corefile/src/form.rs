@@ -1,0 +1,298 @@
+//! Declarative syntax of each directive. It drives both the usage hints in error messages, which
+//! may be the only documentation at hand, and the translation from TOML.
+
+/// The syntax of a directive, in a Corefile and in TOML.
+#[derive(Debug)]
+pub struct DirectiveForm {
+    /// The Corefile syntax line from the directive's reference page: the name, then the arguments.
+    pub syntax: &'static str,
+    /// The directive's representation in TOML.
+    pub shape: TomlShape,
+    /// The TOML keys of the directive's arguments.
+    pub arguments: &'static [ArgumentForm],
+    /// The argument that `false` translates to in TOML, for directives where that differs from
+    /// omitting them.
+    pub negated: Option<&'static str>,
+    /// The properties in the order of the reference page. TOML keys are translated in this order.
+    pub properties: &'static [PropertyForm],
+}
+
+/// The representation of a directive in a TOML configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TomlShape {
+    /// A table within a server, or `true` for an empty one.
+    Table,
+    /// An array of tables within a server, for a directive that may be repeated.
+    Tables,
+    /// A list within a server, in which each string holds the arguments of one directive.
+    Lines,
+    /// A list of arguments within a server. The keys of the properties are prefixed with the
+    /// directive's name.
+    Arguments,
+    /// A top-level table, for a directive that applies to the whole process.
+    Process,
+}
+
+/// The syntax of one property inside a directive's braces.
+#[derive(Debug)]
+pub struct PropertyForm {
+    /// The Corefile syntax line from the directive's reference page.
+    pub syntax: &'static str,
+    /// The TOML key, if it is not the hyphenated property name. A dot selects a nested table.
+    pub key: Option<&'static str>,
+    /// The type of the property's TOML value.
+    pub value: TomlValueKind,
+}
+
+/// The type of a property's value in TOML.
+#[derive(Clone, Copy, Debug)]
+pub enum TomlValueKind {
+    /// The property has no key of its own and is written as one of the [`Lines`](Self::Lines).
+    None,
+    /// `true` enables a property that has no arguments.
+    Flag,
+    /// A boolean that selects one of the property's two keywords.
+    Switch,
+    /// A single argument.
+    Word,
+    /// A list of arguments.
+    Words,
+    /// A list of zones, or `true` for the property without arguments.
+    Zones,
+    /// One key for each possible first argument, with the remaining arguments as its value.
+    Choice,
+    /// A table with a key for each argument.
+    Table(&'static [ArgumentForm]),
+    /// An array of tables with a key for each argument, for a property that may be repeated.
+    Tables(&'static [ArgumentForm]),
+    /// A list of strings, each of which is one line of the directive's block.
+    Lines,
+}
+
+/// The syntax of an argument of a directive or property that has its own key in TOML.
+#[derive(Debug)]
+pub struct ArgumentForm {
+    /// The TOML key.
+    pub key: &'static str,
+    /// The way the value is translated to Corefile tokens.
+    pub word: ArgumentKind,
+    /// The fallback if the key is absent.
+    pub missing: ArgumentFallback,
+}
+
+/// The way an argument's TOML value is translated to Corefile tokens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArgumentKind {
+    /// A single token.
+    One,
+    /// A list of tokens.
+    Several,
+    /// The key, followed by the value.
+    Named,
+    /// The key alone, if the value is `true`.
+    Flag,
+}
+
+/// The token to insert for an argument whose TOML key is absent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArgumentFallback {
+    /// Insert nothing.
+    Nothing,
+    /// Always insert this token.
+    Always(&'static str),
+    /// Insert this token if a later argument is present.
+    Default(&'static str),
+    /// If a later argument is present, insert the directive's argument with this key (first field),
+    /// or else the second field.
+    Argument(&'static str, &'static str),
+    /// Insert the second token if a later argument is present and the previous argument equals the
+    /// first.
+    After(&'static str, &'static str),
+    /// Insert nothing, but warn that the omission is probably an error and suggest this value.
+    Warn(&'static str),
+}
+
+impl DirectiveForm {
+    /// Creates the form of a directive that is a table in TOML and has no arguments or properties.
+    pub const fn new(syntax: &'static str) -> Self {
+        Self {
+            syntax,
+            shape: TomlShape::Table,
+            arguments: &[],
+            negated: None,
+            properties: &[],
+        }
+    }
+
+    /// Sets the argument that `false` translates to in TOML.
+    pub const fn negated(self, word: &'static str) -> Self {
+        Self {
+            negated: Some(word),
+            ..self
+        }
+    }
+
+    /// Sets the shape of the directive in TOML.
+    pub const fn shaped(self, shape: TomlShape) -> Self {
+        Self { shape, ..self }
+    }
+
+    /// Sets the arguments of the directive.
+    pub const fn arguments(self, arguments: &'static [ArgumentForm]) -> Self {
+        Self { arguments, ..self }
+    }
+
+    /// Sets the properties of the directive.
+    pub const fn properties(self, properties: &'static [PropertyForm]) -> Self {
+        Self { properties, ..self }
+    }
+
+    /// Returns the name of the directive.
+    pub fn name(&self) -> &'static str {
+        first_word(self.syntax)
+    }
+
+    /// Returns the names of the directive's properties.
+    pub fn property_names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let named = |property: &&PropertyForm| !matches!(property.value, TomlValueKind::Lines);
+        self.properties.iter().filter(named).map(PropertyForm::name)
+    }
+
+    /// Returns whether `word` is the name of one of the directive's properties.
+    pub fn has_property(&self, word: &str) -> bool {
+        self.property_names().any(|property| property == word)
+    }
+
+    /// Returns the syntax line of the directive or property named `word`.
+    pub(crate) fn syntax_of(&self, word: &str) -> Option<&'static str> {
+        if word == self.name() {
+            return Some(self.syntax);
+        }
+        let mut properties = self.properties.iter();
+        properties
+            .find(|property| property.name() == word)
+            .map(|property| property.syntax)
+    }
+}
+
+impl PropertyForm {
+    const fn new(syntax: &'static str, value: TomlValueKind) -> Self {
+        Self {
+            syntax,
+            key: None,
+            value,
+        }
+    }
+
+    /// Declares a property without arguments.
+    pub const fn flag(syntax: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::Flag)
+    }
+
+    /// Declares a property that accepts one of two keywords, the first of which means `true`.
+    pub const fn switch(syntax: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::Switch)
+    }
+
+    /// Declares a property with one argument.
+    pub const fn word(syntax: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::Word)
+    }
+
+    /// Declares a property with a list of arguments.
+    pub const fn words(syntax: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::Words)
+    }
+
+    /// Declares a property with an optional list of zones. Without zones it applies to all names.
+    pub const fn zones(syntax: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::Zones)
+    }
+
+    /// Declares a property whose first argument is one of several keywords, each with its own TOML
+    /// key.
+    pub const fn choice(syntax: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::Choice)
+    }
+
+    /// Declares a property whose arguments have their own TOML keys.
+    pub const fn table(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
+        Self::new(syntax, TomlValueKind::Table(parts))
+    }
+
+    /// Declares a repeatable property whose arguments have their own TOML keys.
+    pub const fn tables(syntax: &'static str, parts: &'static [ArgumentForm]) -> Self {
+        Self::new(syntax, TomlValueKind::Tables(parts))
+    }
+
+    /// Declares a property that has no TOML key.
+    pub const fn line(syntax: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::None)
+    }
+
+    /// Declares a TOML key that holds verbatim lines of the directive's block.
+    pub const fn lines(syntax: &'static str, key: &'static str) -> Self {
+        Self::new(syntax, TomlValueKind::Lines).with_key(key)
+    }
+
+    /// Overrides the property's TOML key.
+    pub const fn with_key(self, key: &'static str) -> Self {
+        Self {
+            key: Some(key),
+            ..self
+        }
+    }
+
+    /// Returns the name of the property.
+    pub fn name(&self) -> &'static str {
+        first_word(self.syntax)
+    }
+
+    /// Returns the keywords that the property accepts as its first argument.
+    pub fn choices(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let choices = self.syntax.split(' ').nth(1);
+        choices.into_iter().flat_map(|choices| choices.split('|'))
+    }
+}
+
+impl ArgumentForm {
+    const fn new(key: &'static str, word: ArgumentKind) -> Self {
+        Self {
+            key,
+            word,
+            missing: ArgumentFallback::Nothing,
+        }
+    }
+
+    /// Declares an argument that is a single token.
+    pub const fn word(key: &'static str) -> Self {
+        Self::new(key, ArgumentKind::One)
+    }
+
+    /// Declares an argument that is a list of tokens.
+    pub const fn words(key: &'static str) -> Self {
+        Self::new(key, ArgumentKind::Several)
+    }
+
+    /// Declares an argument that is written as its key followed by a value.
+    pub const fn named(key: &'static str) -> Self {
+        Self::new(key, ArgumentKind::Named)
+    }
+
+    /// Declares a keyword argument that is either present or absent.
+    pub const fn flag(key: &'static str) -> Self {
+        Self::new(key, ArgumentKind::Flag)
+    }
+
+    /// Sets the fallback for when the argument's TOML key is absent.
+    pub const fn or(self, missing: ArgumentFallback) -> Self {
+        Self { missing, ..self }
+    }
+}
+
+/// The hint for a property that was written among a directive's arguments.
+pub const MISPLACED_PROPERTY_HINT: &str = "write it into the braces, on a line of its own";
+
+fn first_word(line: &'static str) -> &'static str {
+    line.split(' ').next().unwrap_or(line)
+}

@@ -1,0 +1,69 @@
+//! Makes `/ready` wait for the first load of each engine and each cluster.
+
+use std::time::Duration;
+
+use crate::readiness::Readiness;
+use crate::readiness::ReadinessLatch;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// Registers conditions that must hold before the server reports ready.
+#[derive(Debug)]
+pub struct ReadinessGate {
+    /// The state that `/ready` reports.
+    pub readiness: Readiness,
+    /// Tracks the tasks that watch the conditions.
+    pub tasks: TaskTracker,
+}
+
+/// The time that an engine may be unreachable before the server reports not ready.
+const UNREACHABLE_GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+impl ReadinessGate {
+    /// Holds readiness back until `loaded` is true. After that, continuous monitoring follows
+    /// `reachable`, which callers fix at true for anything that cannot be lost.
+    pub fn hold(
+        &self,
+        plugin: &'static str,
+        loaded: &watch::Receiver<bool>,
+        reachable: watch::Receiver<bool>,
+        stop: CancellationToken,
+    ) {
+        let latch = self.readiness.latch(plugin);
+        if *loaded.borrow() {
+            latch.release();
+        }
+        let held = drive_latch(loaded.clone(), reachable, latch);
+        self.tasks.spawn(stop.run_until_cancelled_owned(held));
+    }
+}
+
+/// Releases `latch` once `loaded` is true, and holds it again while `reachable` is false. Keeps
+/// running, because a dropped latch no longer affects readiness.
+async fn drive_latch(
+    mut loaded: watch::Receiver<bool>,
+    mut reachable: watch::Receiver<bool>,
+    latch: ReadinessLatch,
+) {
+    if loaded.wait_for(|loaded| *loaded).await.is_err() {
+        return;
+    }
+    latch.release();
+    loop {
+        // A quick restart of an engine should not affect readiness.
+        let back = timeout(UNREACHABLE_GRACE_PERIOD, reachable.wait_for(|is| *is));
+        if back.await.is_err() {
+            latch.hold();
+        }
+        let is_lost = async {
+            reachable.wait_for(|is| *is).await?;
+            latch.release();
+            reachable.wait_for(|is| !*is).await.map(drop)
+        };
+        if is_lost.await.is_err() {
+            return std::future::pending().await;
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The desired state for `publish`: the records that each source wants in external zones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::RecordSource;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use tokio::sync::watch;
+
+/// A name and its data, as one source wants them published on external DNS servers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DesiredRecord {
+    /// The owner name to publish.
+    pub name: Name,
+    /// The addresses or the CNAME target. An unspecified address next to an address of the other
+    /// family means that the addresses of its own family are unknown.
+    pub data: Vec<Rdata>,
+    /// The TTL in seconds, if the source sets one.
+    pub ttl: Option<u32>,
+    /// Whether Cloudflare should proxy the name, or `None` if the source does not specify it.
+    pub proxied: Option<bool>,
+    /// Properties that only a webhook understands, if the source gives any.
+    pub provider_specific: Option<Arc<ProviderSpecific>>,
+    /// The names of the publishers that should publish this record. An empty list means all
+    /// publishers.
+    pub publishers: Vec<Arc<str>>,
+    /// The reason for publishing the name, which decides between competing records.
+    pub precedence: Precedence,
+}
+
+/// The `providerSpecific` properties of an external-dns endpoint, by name.
+pub type ProviderSpecific = BTreeMap<String, String>;
+
+/// The maximum number of [`ProviderSpecific`] properties of a name.
+pub const MAX_PROPERTIES: usize = 16;
+
+/// The maximum length of the name or the value of a provider-specific property, in bytes.
+pub const MAX_PROPERTY_LENGTH: usize = 1_024;
+
+/// The reason for publishing a name. Among several desired records for one name, those with the
+/// earliest variant win.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Precedence {
+    /// A label requests publishing explicitly.
+    Labelled,
+    /// All names are published, and this name is spelled out in the source.
+    Explicit,
+    /// All names are published, and this name was generated from a pattern.
+    Derived,
+}
+
+/// The records that the sources of one server block want published. Clones share the same state.
+///
+/// A source reports these separately from its rows, because published records can differ from those
+/// that are served locally.
+#[derive(Clone, Debug, Default)]
+pub struct DesiredState(Arc<watch::Sender<DesiredBySource>>);
+
+/// The desired records of each source that has any.
+pub type DesiredBySource = BTreeMap<RecordSource, Arc<[DesiredRecord]>>;
+
+impl DesiredRecord {
+    /// Marks the other address family as unknown if the record has addresses of only one family.
+    /// Publishers then leave existing records of that family unchanged.
+    pub fn mark_other_family_unknown(&mut self) {
+        let has_v4 = self.data.iter().any(|it| matches!(it, Rdata::A(_)));
+        let has_v6 = self.data.iter().any(|it| matches!(it, Rdata::Aaaa(_)));
+        match (has_v4, has_v6) {
+            (true, false) => self.data.push(Rdata::Aaaa(0.into())),
+            (false, true) => self.data.push(Rdata::A(0.into())),
+            _ => {}
+        }
+    }
+
+    /// Returns whether the named publisher should publish this record.
+    pub fn is_for(&self, publisher: &str) -> bool {
+        self.publishers.is_empty() || self.publishers.iter().any(|it| **it == *publisher)
+    }
+}
+
+impl DesiredState {
+    /// Replaces the desired records of `source`. An empty list withdraws the source.
+    pub fn set(&self, source: &RecordSource, records: Vec<DesiredRecord>) {
+        self.0.send_if_modified(|wanted| {
+            if records.is_empty() {
+                return wanted.remove(source).is_some();
+            }
+            let is_new = wanted.get(source).is_none_or(|known| **known != *records);
+            if is_new {
+                wanted.insert(source.clone(), records.into());
+            }
+            is_new
+        });
+    }
+
+    /// Replaces the desired records of all sources.
+    pub fn replace(&self, wanted: DesiredBySource) {
+        self.0
+            .send_if_modified(|known| std::mem::replace(known, wanted) != *known);
+    }
+
+    /// Returns a receiver that observes the desired records of all sources.
+    pub fn subscribe(&self) -> watch::Receiver<DesiredBySource> {
+        self.0.subscribe()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subscribers_see_the_current_desired_state() {
+        let desired = DesiredState::default();
+        let mut listener = desired.subscribe();
+        let record = |name: &str| DesiredRecord {
+            name: name.parse().unwrap(),
+            data: vec![Rdata::A([192, 0, 2, 1].into())],
+            ttl: None,
+            proxied: None,
+            provider_specific: None,
+            publishers: Vec::new(),
+            precedence: Precedence::Labelled,
+        };
+        let source = |path: &str| RecordSource::HostsFile(path.into());
+        let has_changed = |listener: &mut watch::Receiver<DesiredBySource>| {
+            let has_changed = listener.has_changed().unwrap();
+            listener.mark_unchanged();
+            has_changed
+        };
+        desired.set(&source("a"), vec![record("a.example")]);
+        desired.set(&source("b"), vec![record("b.example"), record("c.example")]);
+        assert!(has_changed(&mut listener));
+        // Setting the same records again is not a change.
+        desired.set(&source("a"), vec![record("a.example")]);
+        desired.set(&source("c"), Vec::new());
+        assert!(!has_changed(&mut listener));
+        desired.set(&source("a"), Vec::new());
+        assert!(has_changed(&mut listener));
+        let wanted = listener.borrow().clone();
+        assert_eq!(wanted.keys().collect::<Vec<_>>(), [&source("b")]);
+    }
+}

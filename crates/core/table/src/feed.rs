@@ -1,0 +1,149 @@
+//! Distributes the current records of sources to listeners.
+//!
+//! A [`SourceFeed`] records the rows of the sources in one layer of the table. A consumer, such as
+//! the cluster, holds a [`FeedSubscription`], which returns the sources that changed since its last
+//! read, each with all of its rows.
+//!
+//! **Recording a change never waits for a listener.** A slow listener misses intermediate states of
+//! a source, but never its current state. The memory kept for a listener is bounded by the sources
+//! that it has received plus those that exist.
+//!
+//! [`DesiredState`] holds the records that sources want published on other DNS servers, separately
+//! from those that are served here. A [`PublisherElection`] holds the desired records of other
+//! members and decides which member publishes them.
+//!
+//! The crate has no clock and no tasks, and does not depend on its consumers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+
+use crate::RecordRow;
+use crate::RecordSource;
+use crate::SourceChange;
+use tokio::sync::Notify;
+
+/// The current rows of one layer's local sources, with change subscriptions. Clones share the
+/// state.
+///
+/// Rows from other cluster members are ignored, because they came from a subscriber and must not be
+/// sent back.
+#[derive(Clone, Debug, Default)]
+pub struct SourceFeed(Arc<Mutex<FeedState>>);
+
+/// A subscription to the changes of a feed. Dropping it unsubscribes.
+#[derive(Debug)]
+pub struct FeedSubscription {
+    feed: SourceFeed,
+    /// The subscription's ID in the feed.
+    number: u64,
+}
+
+/// The shared state of a feed: the current rows and each subscriber's pending changes.
+#[derive(Debug, Default)]
+struct FeedState {
+    /// The rows of each source that has any.
+    rows: BTreeMap<RecordSource, Arc<[RecordRow]>>,
+    /// The pending changes of each subscription, by its ID.
+    pending: BTreeMap<u64, PendingChanges>,
+    /// The ID of the next subscription.
+    next: u64,
+}
+
+/// The changes that one subscriber has not yet taken.
+#[derive(Debug)]
+struct PendingChanges {
+    /// The changed sources, and whether the subscriber already has rows of each. A source that it
+    /// has never seen is dropped when it is withdrawn.
+    sources: BTreeMap<RecordSource, bool>,
+    /// Wakes the subscriber when there are changes.
+    changed: Arc<Notify>,
+}
+
+impl SourceFeed {
+    /// Applies changes atomically and notifies the subscribers.
+    pub fn apply(&self, changes: &[SourceChange]) {
+        let is_own = |change: &&SourceChange| !matches!(change.source, RecordSource::Remote { .. });
+        let mut own = changes.iter().filter(is_own).peekable();
+        if own.peek().is_none() {
+            return;
+        }
+        let mut state = self.lock();
+        for change in own {
+            state.change(change);
+        }
+        for pending in state.pending.values() {
+            pending.changed.notify_one();
+        }
+    }
+
+    /// Adds a subscription, for which all current sources are pending. `changed` is notified of
+    /// each later change.
+    pub fn subscribe(&self, changed: Arc<Notify>) -> FeedSubscription {
+        let mut state = self.lock();
+        let sources = state.rows.keys().map(|source| (source.clone(), false));
+        let sources = sources.collect();
+        let number = state.next;
+        state.next += 1;
+        state
+            .pending
+            .insert(number, PendingChanges { sources, changed });
+        FeedSubscription {
+            feed: self.clone(),
+            number,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, FeedState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl FeedSubscription {
+    /// Returns the sources that changed since the last call, each with all its rows; empty rows
+    /// mean that it was withdrawn. The first call returns all sources.
+    pub fn take(&self) -> Vec<(RecordSource, Arc<[RecordRow]>)> {
+        let mut state = self.feed.lock();
+        let FeedState { rows, pending, .. } = &mut *state;
+        let pending = pending.get_mut(&self.number);
+        let sources = pending.map(|pending| std::mem::take(&mut pending.sources));
+        let with_rows = |source: RecordSource| {
+            let rows = rows.get(&source).cloned().unwrap_or_default();
+            (source, rows)
+        };
+        let sources = sources.unwrap_or_default().into_keys();
+        sources.map(with_rows).collect()
+    }
+}
+
+impl Drop for FeedSubscription {
+    fn drop(&mut self) {
+        self.feed.lock().pending.remove(&self.number);
+    }
+}
+
+impl FeedState {
+    /// Replaces the rows of one source and marks it as pending for all subscribers.
+    fn change(&mut self, change: &SourceChange) {
+        let source = &change.source;
+        let is_withdrawn = change.rows.is_empty();
+        let had_rows = if is_withdrawn {
+            self.rows.remove(source).is_some()
+        } else {
+            let rows = change.rows.as_slice().into();
+            self.rows.insert(source.clone(), rows).is_some()
+        };
+        for PendingChanges { sources, .. } in self.pending.values_mut() {
+            // If the source was not pending, the subscriber has seen its previous state.
+            let is_known = *sources.entry(source.clone()).or_insert(had_rows);
+            if is_withdrawn && !is_known {
+                sources.remove(source);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

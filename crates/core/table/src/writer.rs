@@ -1,0 +1,493 @@
+//! The task that is the only writer of the record table.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::time::Duration;
+
+use crate::ChangeBatch;
+use crate::LayerId;
+use crate::LayerOptions;
+use crate::NameCounts;
+use crate::RowExplanation;
+use crate::RowListing;
+use crate::SourceFeed;
+use crate::TableBuilder;
+use crate::TableStats;
+use portolan_proto::Name;
+use prometheus::Histogram;
+use prometheus::HistogramOpts;
+use prometheus::IntCounter;
+use prometheus::IntGauge;
+use prometheus::Registry;
+use tokio::sync::mpsc;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::change_history::NameChangeLog;
+
+/// The time for which changes are collected after a snapshot is published. A burst of changes
+/// becomes one snapshot, while a single change is not delayed.
+const COALESCE_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The delay before a replaced snapshot is freed, by which time its readers have finished.
+const RECLAIM_DELAY: Duration = Duration::from_secs(1);
+
+/// The capacity of the channel for batches. Sources wait when it is full.
+const MAX_QUEUED_BATCHES: usize = 256;
+
+const MAX_QUEUED_COMMANDS: usize = 16;
+
+/// A command for the task that builds the record table, with the channel for its reply.
+#[derive(Debug)]
+enum BuilderCommand {
+    /// Adds a layer, with a feed if the changes of its sources have subscribers.
+    Add(
+        LayerId,
+        LayerOptions,
+        Option<SourceFeed>,
+        oneshot::Sender<()>,
+    ),
+    /// Removes a layer with all its rows.
+    Remove(LayerId, oneshot::Sender<()>),
+    /// Registers an observer of the table until it is dropped.
+    Observe(Weak<dyn TableObserver>),
+    /// Requests the rows of a name with their sources.
+    Explain(Name, oneshot::Sender<Vec<RowExplanation>>),
+    /// Requests a listing of all rows.
+    List(oneshot::Sender<RowListing>),
+    /// Requests the counts of names and rows.
+    Count(oneshot::Sender<(NameCounts, TableStats)>),
+}
+
+/// A component that derives its state from the record table and is notified of each new snapshot.
+pub trait TableObserver: Send + Sync {
+    /// Updates from the current table. Called after each change, before the callbacks that wait for
+    /// the change to be served.
+    fn on_table_change(&self);
+}
+
+/// A handle for sending changes and commands to the task that builds the record table.
+#[derive(Clone, Debug)]
+pub struct BuilderHandle {
+    /// The channel for changes from sources.
+    batches: mpsc::Sender<ChangeBatch>,
+    /// The channel for commands from the daemon.
+    commands: mpsc::Sender<BuilderCommand>,
+    /// The most recently added and removed names.
+    change_log: NameChangeLog,
+}
+
+/// The task that applies changes to the record table and publishes its snapshots.
+struct BuilderTask {
+    builder: TableBuilder,
+    batches: mpsc::Receiver<ChangeBatch>,
+    commands: mpsc::Receiver<BuilderCommand>,
+    /// The feeds of the layers whose changes have subscribers.
+    feeds: BTreeMap<LayerId, SourceFeed>,
+    observers: Vec<Weak<dyn TableObserver>>,
+    families: BuilderMetrics,
+    /// Callbacks of batches that are applied and not yet published.
+    unpublished: Vec<Box<dyn FnOnce() + Send>>,
+    /// Whether changes were applied since the last snapshot.
+    applied: bool,
+    /// Whether a replaced snapshot may still need to be freed.
+    retired: bool,
+    change_log: NameChangeLog,
+}
+
+/// The Prometheus metrics of the record table and its builder.
+struct BuilderMetrics {
+    /// `portolan_table_names`
+    names: IntGauge,
+    /// `portolan_table_rows`
+    rows: IntGauge,
+    /// `portolan_table_hidden_rows`
+    hidden: IntGauge,
+    /// `portolan_table_changes_total`
+    changes: IntCounter,
+    /// `portolan_table_swaps_total`
+    swaps: IntCounter,
+    /// `portolan_table_build_seconds`
+    build: Histogram,
+}
+
+impl BuilderHandle {
+    /// Starts the builder task.
+    ///
+    /// # Errors
+    ///
+    /// If its metrics are already registered.
+    pub fn spawn(
+        builder: TableBuilder,
+        registry: &Registry,
+        tasks: &TaskTracker,
+        stop: CancellationToken,
+    ) -> prometheus::Result<Self> {
+        let (batches, batches_in) = mpsc::channel(MAX_QUEUED_BATCHES);
+        let (commands, commands_in) = mpsc::channel(MAX_QUEUED_COMMANDS);
+        let change_log = NameChangeLog::default();
+        let task = BuilderTask {
+            builder,
+            batches: batches_in,
+            commands: commands_in,
+            feeds: BTreeMap::new(),
+            observers: Vec::new(),
+            families: BuilderMetrics::register(registry)?,
+            unpublished: Vec::new(),
+            applied: false,
+            retired: false,
+            change_log: change_log.clone(),
+        };
+        tasks.spawn(task.run(stop));
+        Ok(Self {
+            batches,
+            commands,
+            change_log,
+        })
+    }
+
+    /// Returns the channel on which sources send their changes.
+    pub fn batches(&self) -> mpsc::Sender<ChangeBatch> {
+        self.batches.clone()
+    }
+
+    /// Adds a layer. Once this returns, changes to the layer are applied, and recorded in `feed` if
+    /// there is one.
+    pub async fn add_layer(&self, layer: LayerId, options: LayerOptions, feed: Option<SourceFeed>) {
+        let command = |done| BuilderCommand::Add(layer, options, feed, done);
+        self.request(command).await;
+    }
+
+    /// Removes a layer with all its rows, and waits until that is done.
+    pub async fn remove_layer(&self, layer: LayerId) {
+        self.request(|done| BuilderCommand::Remove(layer, done))
+            .await;
+    }
+
+    /// Registers an observer. It is notified only of later changes, so it must read the current
+    /// table itself.
+    pub async fn add_observer(&self, observer: Weak<dyn TableObserver>) {
+        // If the builder task has ended, the process is exiting anyway.
+        drop(self.commands.send(BuilderCommand::Observe(observer)).await);
+    }
+
+    /// Returns all rows of a name in the latest snapshot, with their sources and the reasons why
+    /// some are hidden. Returns `None` if the task has ended.
+    pub async fn explain(&self, name: Name) -> Option<Vec<RowExplanation>> {
+        self.request(|reply_tx| BuilderCommand::Explain(name, reply_tx))
+            .await
+    }
+
+    /// Returns a listing of all rows in the latest snapshot, or `None` if the task has ended.
+    pub async fn list_rows(&self) -> Option<RowListing> {
+        self.request(BuilderCommand::List).await
+    }
+
+    /// Returns the counts of names and rows. The cost does not grow with the number of names.
+    pub async fn counts(&self) -> (NameCounts, TableStats) {
+        self.request(BuilderCommand::Count)
+            .await
+            .unwrap_or_default()
+    }
+
+    /// Returns the log of recently added and removed names.
+    pub fn change_log(&self) -> &NameChangeLog {
+        &self.change_log
+    }
+
+    /// Waits until the task has ended, which happens only if it is stopped or panics.
+    pub async fn ended(&self) {
+        self.commands.closed().await;
+    }
+
+    /// Sends a command and waits for its reply. Returns `None` if the task has ended.
+    async fn request<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> BuilderCommand,
+    ) -> Option<T> {
+        let (outcome, waiting) = oneshot::channel();
+        self.commands.send(command(outcome)).await.ok()?;
+        waiting.await.ok()
+    }
+}
+
+impl BuilderTask {
+    /// Applies changes and commands until `stop` is cancelled.
+    async fn run(mut self, stop: CancellationToken) {
+        let mut quiet_at = Instant::now();
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                Some(command) = self.commands.recv() => self.execute(command),
+                Some(batch) = self.batches.recv() => {
+                    self.apply(batch);
+                    if Instant::now() >= quiet_at {
+                        self.publish();
+                        quiet_at = Instant::now() + COALESCE_INTERVAL;
+                    }
+                }
+                () = tokio::time::sleep_until(quiet_at), if self.applied => {
+                    self.publish();
+                    quiet_at = Instant::now() + COALESCE_INTERVAL;
+                }
+                () = tokio::time::sleep_until(quiet_at + RECLAIM_DELAY), if self.retired => {
+                    self.builder.reclaim();
+                    self.retired = false;
+                }
+            }
+        }
+    }
+
+    /// Executes one command. Send errors are ignored, because the caller may have stopped waiting.
+    fn execute(&mut self, command: BuilderCommand) {
+        match command {
+            BuilderCommand::Add(layer, options, feed, done) => {
+                self.builder.add_layer(layer, options);
+                self.feeds.extend(feed.map(|feed| (layer, feed)));
+                let _ = done.send(());
+            }
+            BuilderCommand::Remove(layer, done) => {
+                self.feeds.remove(&layer);
+                self.builder.remove_layer(layer);
+                self.publish();
+                let _ = done.send(());
+            }
+            BuilderCommand::Observe(observer) => self.observers.push(observer),
+            BuilderCommand::Explain(name, reply_tx) => {
+                let _ = reply_tx.send(self.builder.explain(&name));
+            }
+            BuilderCommand::List(reply_tx) => {
+                let _ = reply_tx.send(self.builder.listing());
+            }
+            BuilderCommand::Count(reply_tx) => {
+                let _ = reply_tx.send((self.builder.name_counts().clone(), self.builder.stats()));
+            }
+        }
+    }
+
+    /// Applies a batch to the table and records it in the feeds of its layers.
+    fn apply(&mut self, batch: ChangeBatch) {
+        let layers = batch.changes.chunk_by(|one, next| one.layer == next.layer);
+        for changes in layers {
+            let layer = changes.first().map(|change| change.layer);
+            if let Some(feed) = layer.and_then(|layer| self.feeds.get(&layer)) {
+                feed.apply(changes);
+            }
+        }
+        for change in batch.changes {
+            self.families.changes.inc();
+            self.builder.apply(change);
+        }
+        self.unpublished.extend(batch.published);
+        self.applied = true;
+    }
+
+    /// Publishes the applied changes as a new snapshot, then notifies observers and runs the
+    /// batches' callbacks.
+    fn publish(&mut self) {
+        self.applied = false;
+        let timer = self.families.build.start_timer();
+        if self.builder.publish() {
+            timer.observe_duration();
+            self.retired = true;
+            self.families.swaps.inc();
+            self.families.update_gauges(&self.builder);
+            self.observers.retain(|observer| {
+                let observer = observer.upgrade();
+                observer.is_some_and(|observer| {
+                    observer.on_table_change();
+                    true
+                })
+            });
+            self.change_log.record(self.builder.take_name_changes());
+        } else {
+            timer.stop_and_discard();
+        }
+        for published in self.unpublished.drain(..) {
+            published();
+        }
+    }
+}
+
+impl BuilderMetrics {
+    fn register(registry: &Registry) -> prometheus::Result<Self> {
+        let families = Self {
+            names: IntGauge::new("portolan_table_names", "Names in the record table.")?,
+            rows: IntGauge::new("portolan_table_rows", "Records that the sources provide.")?,
+            hidden: IntGauge::new(
+                "portolan_table_hidden_rows",
+                "Records that conflict with others or exceed the size limit of an RRset.",
+            )?,
+            changes: IntCounter::new(
+                "portolan_table_changes_total",
+                "Updates from sources that were applied to the record table.",
+            )?,
+            swaps: IntCounter::new("portolan_table_swaps_total", "Snapshots published.")?,
+            build: Histogram::with_opts(
+                HistogramOpts::new(
+                    "portolan_table_build_seconds",
+                    "Time to build and publish a snapshot of the record table.",
+                )
+                .buckets(prometheus::exponential_buckets(0.000_01, 4.0, 10)?),
+            )?,
+        };
+        registry.register(Box::new(families.names.clone()))?;
+        registry.register(Box::new(families.rows.clone()))?;
+        registry.register(Box::new(families.hidden.clone()))?;
+        registry.register(Box::new(families.changes.clone()))?;
+        registry.register(Box::new(families.swaps.clone()))?;
+        registry.register(Box::new(families.build.clone()))?;
+        Ok(families)
+    }
+
+    /// Updates the gauges for the size of the table.
+    fn update_gauges(&self, builder: &TableBuilder) {
+        let to_gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        let stats = builder.stats();
+        self.names.set(to_gauge(stats.names));
+        self.rows.set(to_gauge(stats.rows));
+        self.hidden.set(to_gauge(stats.hidden));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::Ordering;
+
+    use crate::RecordRow;
+    use crate::RecordSource;
+    use crate::RecordTable;
+    use crate::SourceChange;
+
+    use super::*;
+
+    /// Starts a builder task, and returns its handle, its table and the token that stops it.
+    fn start() -> (BuilderHandle, Arc<RecordTable>, CancellationToken) {
+        let table = Arc::new(RecordTable::new());
+        let builder = TableBuilder::new(Arc::clone(&table));
+        let stop = CancellationToken::new();
+        let tasks = TaskTracker::new();
+        let handle = BuilderHandle::spawn(builder, &Registry::new(), &tasks, stop.clone());
+        (handle.unwrap(), table, stop)
+    }
+
+    /// Returns a batch with one name, which increments `published` when it is published.
+    fn batch(layer: LayerId, owner: &str, published: &Arc<AtomicUsize>) -> ChangeBatch {
+        let row = RecordRow {
+            owner: owner.parse().unwrap(),
+            rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),
+            ttl: 60,
+        };
+        let published = Arc::clone(published);
+        ChangeBatch {
+            changes: vec![SourceChange {
+                layer,
+                source: RecordSource::HostsFile(owner.into()),
+                rows: vec![row],
+            }],
+            published: Some(Box::new(move || {
+                published.fetch_add(1, Ordering::Relaxed);
+            })),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_change_is_served_at_once_and_the_next_ones_together() {
+        let (handle, table, _stop) = start();
+        handle
+            .add_layer(LayerId(0), LayerOptions::default(), None)
+            .await;
+        let published = Arc::new(AtomicUsize::new(0));
+        let before = table.load().serial();
+        for owner in ["a.test", "b.test", "c.test"] {
+            let batch = batch(LayerId(0), owner, &published);
+            handle.batches().send(batch).await.unwrap();
+        }
+        tokio::time::sleep(COALESCE_INTERVAL / 2).await;
+        assert_eq!(published.load(Ordering::Relaxed), 1);
+        tokio::time::sleep(COALESCE_INTERVAL).await;
+        assert_eq!(published.load(Ordering::Relaxed), 3);
+        assert_eq!(table.load().serial(), before + 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_changes_to_a_removed_layer_are_dropped() {
+        let (handle, table, _stop) = start();
+        let published = Arc::new(AtomicUsize::new(0));
+        handle
+            .add_layer(LayerId(0), LayerOptions::default(), None)
+            .await;
+        let late = batch(LayerId(0), "a.test", &published);
+        handle.remove_layer(LayerId(0)).await;
+        let before = table.load().serial();
+        handle.batches().send(late).await.unwrap();
+        tokio::time::sleep(COALESCE_INTERVAL * 2).await;
+        // The batch's callback still runs.
+        assert_eq!(published.load(Ordering::Relaxed), 1);
+        assert_eq!(table.load().serial(), before);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_feed_receives_a_layers_changes_until_it_is_removed() {
+        let (handle, _table, _stop) = start();
+        let (feed, published) = (SourceFeed::default(), Arc::default());
+        let listener = feed.subscribe(Arc::default());
+        let options = LayerOptions::default();
+        handle.add_layer(LayerId(0), options, Some(feed)).await;
+        handle.add_layer(LayerId(1), options, None).await;
+        let send_change = async |layer, owner: &str| {
+            let batch = batch(LayerId(layer), owner, &published);
+            handle.batches().send(batch).await.unwrap();
+            tokio::time::sleep(COALESCE_INTERVAL * 2).await;
+            let changes = listener.take().into_iter();
+            changes.map(|(source, _)| source).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            send_change(0, "a.test").await,
+            [RecordSource::HostsFile("a.test".into())]
+        );
+        assert_eq!(send_change(1, "b.test").await, []);
+        handle.remove_layer(LayerId(0)).await;
+        assert_eq!(send_change(0, "c.test").await, []);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn explain_returns_the_sources_of_a_name() {
+        let (handle, _table, _stop) = start();
+        let published = Arc::new(AtomicUsize::new(0));
+        for layer in [LayerId(1), LayerId(0)] {
+            handle.add_layer(layer, LayerOptions::default(), None).await;
+            let batch = batch(layer, "a.test", &published);
+            handle.batches().send(batch).await.unwrap();
+        }
+        tokio::time::sleep(COALESCE_INTERVAL * 2).await;
+        assert_eq!(published.load(Ordering::Relaxed), 2);
+        let explained = |layer| RowExplanation {
+            layer,
+            source: RecordSource::HostsFile("a.test".into()),
+            rdata: portolan_proto::Rdata::A([192, 0, 2, 1].into()),
+            ttl: 60,
+            hidden: None,
+        };
+        let rows = handle.explain("a.test".parse().unwrap()).await.unwrap();
+        assert_eq!(rows, [explained(LayerId(0)), explained(LayerId(1))]);
+        let nothing = handle.explain("b.test".parse().unwrap()).await;
+        assert_eq!(nothing, Some(Vec::new()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stopped_task_is_detected_and_blocks_no_caller() {
+        let (handle, _table, stop) = start();
+        let early = tokio::time::timeout(Duration::from_secs(60), handle.ended()).await;
+        assert!(early.is_err(), "it ended by itself");
+        stop.cancel();
+        handle.ended().await;
+        handle.remove_layer(LayerId(0)).await;
+        assert_eq!(handle.explain("a.test".parse().unwrap()).await, None);
+    }
+}
