@@ -46,7 +46,7 @@ fn agree(simple: &SimpleQuery<'_>, qname: Qname, octets: &[u8]) {
     assert_eq!(simple.opt.is_some(), query.edns.is_some());
     let opt = if query.edns.is_some() { 11 } else { 0 };
     let rest = HEADER_LEN + query.question.len() + opt;
-    assert_eq!(simple.room(1232), query.udp_limit(1232) - rest);
+    assert_eq!(simple.record_space(1232), query.udp_limit(1232) - rest);
 }
 
 /// Writes a response with aliases, addresses, a SOA and EDNS options, and checks that it parses.
