@@ -10,6 +10,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod active_zones;
 mod clock;
 mod expiry;
 mod lag;

@@ -1,0 +1,78 @@
+//! A read-only view of a server block's zones, for the console.
+
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_server::ServedZones;
+use portolan_zone::Unavailable;
+use portolan_zone::Zone;
+use portolan_zone::ZoneMap;
+use tokio::sync::watch;
+
+/// A read-only view of the current zones of a server block.
+#[derive(Clone, Default)]
+pub struct ActiveZones {
+    /// The merged zones that queries are answered from.
+    pub served: ServedZones,
+    /// The zones of each directive, by its name. If several provide the same zone, the first one
+    /// wins.
+    pub directive_zones: Vec<(&'static str, watch::Receiver<ZoneMap>)>,
+}
+
+/// A snapshot of one served zone and the directive that provides it.
+pub struct ActiveZone {
+    /// The name of the zone.
+    pub apex: Name,
+    /// The name of the directive that provides the zone.
+    pub plugin: &'static str,
+    /// The zone with the local names merged in, or the reason why it is unavailable.
+    pub content: Result<Arc<Zone>, Unavailable>,
+    /// The zone as its directive provides it.
+    pub own: Option<Arc<Zone>>,
+    /// The error that keeps the current version of the zone file from loading.
+    pub error: Option<String>,
+}
+
+impl ActiveZones {
+    /// Returns a snapshot of every zone.
+    pub fn all(&self) -> Vec<ActiveZone> {
+        self.served
+            .current()
+            .iter()
+            .filter_map(|(apex, _)| self.enclosing(apex))
+            .collect()
+    }
+
+    /// Returns the closest zone that contains `name`.
+    pub fn enclosing(&self, name: &Name) -> Option<ActiveZone> {
+        if self.directive_zones.is_empty() {
+            return None;
+        }
+        let served = self.served.current();
+        let apex = served.apex_of(name)?;
+        let (plugin, directive_zones) = self
+            .directive_zones
+            .iter()
+            .find(|(_, zones)| zones.borrow().apex_of(apex) == Some(apex))?;
+        let content = match served.unavailable_reason(apex) {
+            Some(unavailable) => Err(unavailable),
+            None => Ok(Arc::clone(served.zone(apex)?)),
+        };
+        let directive_zones = directive_zones.borrow();
+        Some(ActiveZone {
+            apex: apex.clone(),
+            plugin,
+            content,
+            own: directive_zones.zone(apex).cloned(),
+            error: directive_zones.load_error(apex).map(str::to_owned),
+        })
+    }
+}
+
+/// Returns whether the named directive provides zones.
+pub fn has_zones(directive: &str) -> bool {
+    matches!(
+        directive,
+        "file" | "auto" | "secondary" | "zone" | "k8s_gateway"
+    )
+}
