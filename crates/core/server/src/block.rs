@@ -242,7 +242,7 @@ impl RuntimeBlock {
 
     /// Returns whether simple queries for `qname` may take the fast path.
     #[inline]
-    pub(crate) fn allows_fast_path(&self, qname: &Qname) -> bool {
+    pub fn allows_fast_path(&self, qname: &Qname) -> bool {
         self.allows_fast_path
             && !self
                 .fast_path_exceptions
@@ -263,7 +263,7 @@ impl RuntimeBlock {
     /// Returns the maximum size of a UDP response to `client`, in octets. Public clients get at
     /// most the default, because fragments get lost outside private networks and large responses
     /// amplify floods (RFC 9715 §3.2).
-    pub(crate) fn udp_payload(&self, client: IpAddr) -> u16 {
+    pub fn udp_payload(&self, client: IpAddr) -> u16 {
         if self.udp_payload > UDP_PAYLOAD && !is_private(client) {
             return UDP_PAYLOAD;
         }

@@ -48,6 +48,10 @@ impl Stage for ChaosStage {
         true
     }
 
+    fn serves_chaos_class(&self) -> bool {
+        true
+    }
+
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
         if query.qclass != Class::CH || query.qtype != Rtype::TXT {

@@ -150,6 +150,7 @@ pub use rewrite::RewriteFilter;
 pub use rewrite::RewriteRule;
 pub use rewrite::RewriteStep;
 pub use rewrite::TtlRange;
+pub use rotation::RotationCounters;
 pub use routing::ListenerRouting;
 pub use rrl::RateLimiter;
 pub use rrl::RateLimits;

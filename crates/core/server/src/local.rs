@@ -123,7 +123,7 @@ impl LocalLookup<'_> {
 
 impl Fallthrough {
     /// Returns whether an unknown `qname` falls through.
-    pub(crate) fn covers(&self, qname: &Qname) -> bool {
+    pub fn covers(&self, qname: &Qname) -> bool {
         match self {
             Self::Never => false,
             Self::Within(zones) => zones.iter().any(|zone| qname.is_within(zone)),

@@ -9,14 +9,15 @@ use portolan_proto::Rtype;
 /// Round-robin counters for each name and type.
 ///
 /// A single counter would not work: a stub resolver queries A and AAAA alternately, so the same one
-/// of two addresses would always be first. Questions share [`COUNTER_COUNT`] counters by hash.
+/// of two addresses would always be first. Questions share a fixed number of counters by
+/// hash.
 #[derive(Debug)]
-pub(crate) struct RotationCounters([AtomicUsize; COUNTER_COUNT]);
+pub struct RotationCounters([AtomicUsize; COUNTER_COUNT]);
 
 impl RotationCounters {
     /// Returns and increments the counter for a question. The count is approximate because
     /// questions share counters.
-    pub(crate) fn next_offset(&self, qname: &Qname, qtype: Rtype) -> usize {
+    pub fn next_offset(&self, qname: &Qname, qtype: Rtype) -> usize {
         let index = hash(qname, qtype) % COUNTER_COUNT;
         self.0
             .get(index)

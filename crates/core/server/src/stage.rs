@@ -42,6 +42,18 @@ pub trait Stage: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Returns whether the stage serves class CH. In a block with such a stage, an unanswered CH
+    /// query fails with SERVFAIL instead of being refused.
+    fn serves_chaos_class(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the CNAMEs in the stage's replies are resolved upstream even if the client
+    /// did not request recursion.
+    fn always_resolves_cnames(&self) -> bool {
+        false
+    }
+
     /// Answers a query or passes it on.
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult;
 }

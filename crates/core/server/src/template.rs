@@ -50,6 +50,10 @@ impl Stage for TemplateStage {
         "template"
     }
 
+    fn always_resolves_cnames(&self) -> bool {
+        true
+    }
+
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let query = request.query;
         let is_other = self.qclass.is_some_and(|class| class != query.qclass)
