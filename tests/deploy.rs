@@ -9,6 +9,7 @@ mod features;
 pub(crate) mod files;
 mod import_cycles;
 mod kubernetes;
+mod layers;
 mod notice;
 mod package;
 mod pages;

@@ -11,6 +11,8 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
+use super::layers::members;
+
 /// The contents of deny.toml.
 #[derive(Debug, Deserialize)]
 struct DenyConfig {
@@ -216,11 +218,8 @@ fn restricted_crates_are_used_only_by_their_listed_dependents() {
 #[test]
 fn no_dependency_has_a_wildcard_version() -> anyhow::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let crates = fs::read_dir(root.join("crates"))?.map(|entry| entry.map(|entry| entry.path()));
-    let manifests: Vec<_> = crates
-        .chain([Ok(root.to_owned())])
-        .collect::<Result<_, _>>()?;
-    for manifest in manifests {
+    let directories = members()?.into_iter().map(|member| member.directory);
+    for manifest in directories.chain([root.to_owned()]) {
         let text = fs::read_to_string(manifest.join("Cargo.toml"))?;
         assert!(!text.contains("= \"*\""), "{}", manifest.display());
     }

@@ -1,11 +1,11 @@
-//! Checks that each dependency is compiled only once for all tests, because crates/dev/workspace-hack enables
-//! all its features.
+//! Checks that each dependency is compiled only once for all tests, because `workspace-hack`
+//! enables all its features.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
 use std::process::Command;
+
+use super::layers::members;
 
 /// Returns the feature sets with which each dependency is built for the tests of the selected
 /// packages.
@@ -36,11 +36,9 @@ fn features(of: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn a_dependency_has_the_same_features_in_the_tests_of_each_crate() -> anyhow::Result<()> {
     let all = features(&["--workspace"]);
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates");
     let mut differ: BTreeMap<String, &BTreeSet<String>> = BTreeMap::new();
-    for entry in fs::read_dir(crates)? {
-        let name = entry?.file_name();
-        let name = format!("portolan-{}", name.to_string_lossy());
+    for member in members()? {
+        let name = format!("portolan-{}", member.name);
         for (dependency, own) in features(&["--package", &name]) {
             match all.get(&dependency) {
                 Some(everywhere) if own.is_subset(everywhere) => {}

@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use super::layers::members;
+
 /// The modules that each module of a crate imports from.
 type ImportGraph = BTreeMap<String, BTreeSet<String>>;
 
@@ -180,14 +182,12 @@ fn find_cycles(mut imports: ImportGraph) -> ImportGraph {
 
 #[test]
 fn no_crate_has_an_import_cycle() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates");
     let mut cycles = BTreeMap::new();
-    for entry in fs::read_dir(&crates).expect("the crates can be listed") {
-        let name = entry.expect("an entry").file_name();
-        let name = name.to_string_lossy();
-        let sources = CrateSources::read(&crates.join(&*name).join("src"));
+    for member in members().expect("the manifests can be read") {
+        let name = member.name;
+        let sources = CrateSources::read(&member.directory.join("src"));
         assert!(!sources.modules.is_empty(), "{name} has no modules");
-        cycles.insert(name.into_owned(), find_cycles(sources.imports()));
+        cycles.insert(name, find_cycles(sources.imports()));
     }
     cycles.retain(|_, cycle| !cycle.is_empty());
     assert!(cycles.is_empty(), "{cycles:#?}");

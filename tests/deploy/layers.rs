@@ -1,0 +1,98 @@
+//! Checks the layers of ARCHITECTURE.md: a crate may depend only on crates of its own group and
+//! of the groups below it.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::path::PathBuf;
+
+/// The folders of `crates/`, lowest first. Nothing in the server may depend on `dev`.
+const GROUPS: [&str; 5] = ["base", "core", "plugins", "app", "dev"];
+
+/// The plugins that build on other plugins. All others are independent of each other.
+const BETWEEN_PLUGINS: &[(&str, &str)] = &[
+    ("authority", "cluster"),
+    ("authority", "files"),
+    ("authority", "kubernetes"),
+    ("basic", "files"),
+];
+
+/// A crate of the workspace.
+pub(super) struct Member {
+    /// The name of the folder, which is that of the package without `portolan-`.
+    pub(super) name: String,
+    pub(super) directory: PathBuf,
+    group: String,
+    /// The members that it depends on, not counting those that only its tests use.
+    dependencies: Vec<String>,
+}
+
+/// Reads the manifest of every crate below `crates/`.
+pub(super) fn members() -> anyhow::Result<Vec<Member>> {
+    let file_name = |entry: &fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
+    let mut members = Vec::new();
+    for group in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("crates"))? {
+        let group = group?;
+        for entry in fs::read_dir(group.path())? {
+            let entry = entry?;
+            let manifest = fs::read_to_string(entry.path().join("Cargo.toml"))?;
+            let manifest: toml::Table = manifest.parse()?;
+            let table = manifest.get("dependencies").and_then(toml::Value::as_table);
+            let names = table.into_iter().flat_map(toml::Table::keys);
+            let ours = names.filter_map(|name| name.strip_prefix("portolan-"));
+            members.push(Member {
+                name: file_name(&entry),
+                directory: entry.path(),
+                group: file_name(&group),
+                dependencies: ours.map(str::to_owned).collect(),
+            });
+        }
+    }
+    Ok(members)
+}
+
+/// Returns each dependency that breaks the layers, as `user -> used`.
+fn violations(members: &[Member]) -> Vec<String> {
+    let layer = |member: &Member| {
+        let index = GROUPS.iter().position(|group| *group == member.group);
+        index.unwrap_or_else(|| panic!("crates/{} is not a known group", member.group))
+    };
+    let by_name: BTreeMap<&str, &Member> = members.iter().map(|it| (&*it.name, it)).collect();
+    let mut found = Vec::new();
+    for user in members {
+        for used in user.dependencies.iter().map(|name| by_name[&**name]) {
+            let is_allowed = if user.group == "plugins" && used.group == "plugins" {
+                BETWEEN_PLUGINS.contains(&(&*user.name, &*used.name))
+            } else {
+                layer(used) <= layer(user)
+            };
+            if !is_allowed {
+                found.push(format!("{} -> {}", user.name, used.name));
+            }
+        }
+    }
+    found
+}
+
+#[test]
+fn no_crate_depends_on_a_higher_layer() -> anyhow::Result<()> {
+    assert_eq!(violations(&members()?), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn dependencies_upwards_and_between_plugins_are_found() {
+    let member = |group: &str, name: &str, dependencies: &[&str]| Member {
+        name: name.to_owned(),
+        directory: PathBuf::new(),
+        group: group.to_owned(),
+        dependencies: dependencies.iter().map(|&it| it.to_owned()).collect(),
+    };
+    let members = [
+        member("base", "proto", &[]),
+        member("core", "server", &["proto", "files"]),
+        member("plugins", "files", &["server", "basic"]),
+        member("plugins", "basic", &["files"]),
+    ];
+    assert_eq!(violations(&members), ["server -> files", "files -> basic"]);
+}
