@@ -1,6 +1,7 @@
 //! Hosts files: the parser, and the task that monitors the files of one `hosts` directive.
 
 mod config;
+pub mod directive;
 mod lines;
 mod metrics;
 mod parse;

@@ -5,6 +5,7 @@
 //! Only the rules are examined; the rest of the file is not validated.
 
 mod config;
+pub mod directive;
 mod env_file;
 mod environment;
 mod metrics;

@@ -15,6 +15,7 @@ mod access;
 mod api;
 mod client;
 mod config;
+pub mod directive;
 mod handle;
 mod inventory;
 mod json;

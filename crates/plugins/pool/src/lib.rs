@@ -13,6 +13,7 @@
 #![forbid(unsafe_code)]
 
 mod answer;
+pub mod directive;
 mod group;
 mod hosts;
 mod metrics;

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod accept;
+pub mod directive;
 mod family;
 mod metrics;
 mod problems;

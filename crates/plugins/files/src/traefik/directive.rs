@@ -1,0 +1,148 @@
+//! `traefik-externals`: serves the host names found in the rules of Traefik's configuration files.
+//!
+//! As in Joyride, environment variables override the settings in the file.
+
+use std::path::PathBuf;
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::host_ip::HostAddresses;
+use portolan_corefile::host_ip::host_of_environment;
+use portolan_corefile::host_ip::read_host;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::parse_ttl;
+use portolan_corefile::values::read_ttl;
+use portolan_corefile::words::ArgumentCursor;
+
+/// The syntax of the directive.
+pub const FORM: DirectiveForm = DirectiveForm::new("traefik-externals").properties(&[
+    PropertyForm::word("directory PATH"),
+    PropertyForm::words("env_file PATH..."),
+    PropertyForm::words("host_ip ADDRESS..."),
+    PropertyForm::word("ttl SECONDS"),
+    PropertyForm::zones("fallthrough [ZONES...]"),
+]);
+
+/// The settings of the `traefik-externals` directive, which serves host names from Traefik's
+/// configuration files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TraefikExternals {
+    /// Whether the directive is enabled (`TRAEFIK_EXTERNALS_ENABLED`).
+    pub enabled: bool,
+    /// The directory of Traefik's files. Defaults to `/etc/traefik/external-enabled`.
+    pub directory: PathBuf,
+    /// Files with variables for templates. Later files override earlier ones.
+    pub env_files: Vec<PathBuf>,
+    /// The addresses that the names resolve to.
+    pub host: HostAddresses,
+    /// TTL in seconds, 0..=2147483647. Default 60.
+    pub ttl: u32,
+    /// The zones in which unknown names fall through to the next stage.
+    pub fallthrough: Option<Fallthrough>,
+}
+
+/// Parses and merges the `traefik-externals` directives of a server block.
+pub fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<TraefikExternals>> {
+    let position = &written.first()?.name.position;
+    let mut traefik = TraefikExternals {
+        enabled: true,
+        directory: PathBuf::from("/etc/traefik/external-enabled"),
+        env_files: Vec::new(),
+        host: HostAddresses::detected(),
+        ttl: 60,
+        fallthrough: None,
+    };
+    let mut has_host = false;
+    for directive in written {
+        scope.warn_of_arguments(directive);
+        scope.properties(directive, |words, _| {
+            has_host |= words.current().text == "host_ip";
+            read_property(words, &mut traefik)
+        });
+    }
+    apply_environment(scope, position, &mut traefik, &mut has_host);
+    if !has_host {
+        scope.error_in(
+            position,
+            "host_ip is required (set in config or HOSTIP env var)",
+        );
+    }
+    if !traefik.enabled {
+        scope.sink.warn(
+            position,
+            "TRAEFIK_EXTERNALS_ENABLED is off: 'traefik-externals' has no effect",
+        );
+    }
+    Some(Located::new(traefik, position))
+}
+
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    traefik: &mut TraefikExternals,
+) -> Result<(), ConfigError> {
+    match words.current().text.as_str() {
+        "directory" => traefik.directory = PathBuf::from(&words.expect()?.text),
+        "env_file" => {
+            let files = words.expect_rest()?.iter();
+            traefik
+                .env_files
+                .extend(files.flat_map(|token| paths(&token.text)));
+        }
+        "host_ip" => traefik.host = read_host(words)?,
+        "ttl" => traefik.ttl = read_ttl(words)?,
+        "fallthrough" => traefik.fallthrough = Some(Fallthrough::read(words)?),
+        _ => {
+            return Err(words.unknown_property());
+        }
+    }
+    words.end()
+}
+
+/// Splits a comma-separated list of paths.
+fn paths(text: &str) -> impl Iterator<Item = PathBuf> {
+    let paths = text.split(',').map(str::trim);
+    paths.filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
+/// Applies environment variables, which override the configuration file.
+fn apply_environment(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    traefik: &mut TraefikExternals,
+    has_host: &mut bool,
+) {
+    if let Some(host) = host_of_environment(scope, position) {
+        *has_host = true;
+        traefik.host = host;
+    }
+    if let Some(value) = scope.variable("TRAEFIK_EXTERNALS_ENABLED") {
+        let off = ["false", "no", "0"]
+            .iter()
+            .any(|no| value.eq_ignore_ascii_case(no));
+        traefik.enabled = !off;
+    }
+    if let Some(value) = scope.variable("TRAEFIK_EXTERNALS_DIRECTORY") {
+        traefik.directory = PathBuf::from(value);
+    }
+    if let Some(value) = scope.variable("TRAEFIK_EXTERNALS_ENV_FILE") {
+        traefik.env_files = paths(&value).collect();
+    }
+    if let Some(value) = scope.variable("TRAEFIK_EXTERNALS_TTL") {
+        match parse_ttl(&value) {
+            Some(ttl) => traefik.ttl = ttl,
+            // Only a warning: Joyride ignores an invalid value, so working setups may contain one.
+            None => scope.sink.warn(
+                position,
+                format!("invalid TRAEFIK_EXTERNALS_TTL env var: {value}: it has no effect"),
+            ),
+        }
+    }
+}

@@ -1,0 +1,349 @@
+//! The `k8s_gateway` directive: names from the objects of a Kubernetes cluster.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::suggestion::suggestion;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::values::read_ttl;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_proto::Name;
+use portolan_target::AddressTarget;
+use portolan_text::LabelSelector;
+use portolan_text::SelectorError;
+
+/// The syntax of the directive.
+pub const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
+    .properties(&[
+        PropertyForm::words("resources KINDS..."),
+        PropertyForm::word("ttl SECONDS"),
+        PropertyForm::word("negative_ttl SECONDS"),
+        PropertyForm::word("apex NAME"),
+        PropertyForm::word("secondary NAME"),
+        PropertyForm::words("kubeconfig PATH [CONTEXT]"),
+        PropertyForm::words("namespaces NAMES..."),
+        PropertyForm::words("ingressClasses NAMES..."),
+        PropertyForm::words("gatewayClasses NAMES..."),
+        PropertyForm::words("gateways [NAMESPACE/]NAME..."),
+        PropertyForm::words("gateway_namespaces NAMES..."),
+        PropertyForm::word("gateway_labels SELECTOR"),
+        PropertyForm::words("serviceLabelSelectors SELECTORS..."),
+        PropertyForm::words("service_types TYPES..."),
+        PropertyForm::word("labels SELECTOR"),
+        PropertyForm::word("annotations SELECTOR"),
+        PropertyForm::words("annotation_prefix PREFIXES..."),
+        PropertyForm::word("nodeAddressType InternalIP|ExternalIP"),
+        PropertyForm::words("target TARGETS..."),
+        PropertyForm::word("address_hold DURATION"),
+        PropertyForm::word("linger DURATION"),
+        PropertyForm::flag("publish_only"),
+        PropertyForm::zones("fallthrough [ZONES...]"),
+    ]);
+
+/// The settings of a `k8s_gateway` directive, which serves names from Kubernetes. An empty list of
+/// classes, namespaces or selectors matches everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct K8sGateway {
+    /// The zones to serve. Defaults to the block's zones.
+    pub zones: Vec<Name>,
+    /// The resource kinds in order of precedence, or `None` if the property is absent.
+    pub resources: Option<Vec<&'static str>>,
+    /// TTL in seconds. Default 60.
+    pub ttl: u32,
+    /// The TTL of negative answers, in seconds. Default 30.
+    pub negative_ttl: u32,
+    /// The primary name server: relative to each zone, or absolute if it ends in a dot.
+    pub apex: String,
+    /// The second name server, in the same form as `apex`.
+    pub secondary: Option<String>,
+    /// The path of the kubeconfig, or `None` for the cluster that the server runs in.
+    pub kubeconfig: Option<PathBuf>,
+    /// The kubeconfig context, or `None` for the current one.
+    pub context: Option<String>,
+    /// The namespaces to watch.
+    pub namespaces: Vec<String>,
+    /// The Ingress classes to include.
+    pub ingress_classes: Vec<String>,
+    /// The Gateway classes to include.
+    pub gateway_classes: Vec<String>,
+    /// The Gateways to include, as `NAME` or `NAMESPACE/NAME`.
+    pub gateways: Vec<String>,
+    /// The namespaces in which Gateways are listed. Default `namespaces`.
+    pub gateway_namespaces: Vec<String>,
+    /// The labels of a Gateway have to match all of these.
+    pub gateway_labels: Vec<LabelSelector>,
+    /// The Service types to include.
+    pub service_types: Vec<&'static str>,
+    /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
+    pub annotation_prefixes: Vec<String>,
+    /// The labels of a Service have to match one of these.
+    pub service_selectors: Vec<LabelSelector>,
+    /// The labels of every object have to match all of these.
+    pub labels: Vec<LabelSelector>,
+    /// The annotations of every object have to match all of these.
+    pub annotations: Vec<LabelSelector>,
+    /// Whether Nodes resolve to their external addresses instead of their internal ones.
+    pub external_nodes: bool,
+    /// The addresses for objects that have none of their own.
+    pub targets: Vec<AddressTarget>,
+    /// The CNAME target for objects without an address, as an alternative to `targets`.
+    pub alias: Option<Name>,
+    /// The time for which an object's lost addresses are still served. Default 10 minutes.
+    pub address_hold: Duration,
+    /// The time for which the names of a deleted object are still served. Default 5 seconds.
+    pub linger: Duration,
+    /// Whether the names are only published, and not used to answer queries.
+    pub publish_only: bool,
+    /// The unknown names that fall through to the next stage.
+    pub fallthrough: Option<Fallthrough>,
+}
+
+/// The resource kinds that can provide names.
+const KINDS: [&str; 10] = [
+    "Ingress",
+    "Service",
+    "HTTPRoute",
+    "TLSRoute",
+    "GRPCRoute",
+    "TCPRoute",
+    "UDPRoute",
+    "Gateway",
+    "DNSEndpoint",
+    "Node",
+];
+
+const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "NodePort", "LoadBalancer", "ExternalName"];
+
+impl K8sGateway {
+    /// Returns the name servers of one of the directive's zones, the primary first.
+    pub fn servers_of(&self, zone: &Name) -> Vec<Name> {
+        let servers = std::iter::once(&self.apex).chain(&self.secondary);
+        let name = |server: &String| match server.ends_with('.') || zone.is_root() {
+            true => Name::from_host(server).ok(),
+            false => Name::from_ascii_or_idn(&format!("{server}.{zone}")).ok(),
+        };
+        servers.filter_map(name).collect()
+    }
+}
+
+/// Parses the occurrences of `k8s_gateway`, each of which is a separate source.
+pub fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<K8sGateway>> {
+    let mut all = Vec::new();
+    for directive in written {
+        let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
+        let zones = words.rest();
+        let zones = scope.zones_or_own(words, zones);
+        let mut gateway = K8sGateway {
+            zones: scope.sink.ok_or_record(zones).unwrap_or_default(),
+            ttl: 60,
+            negative_ttl: 30,
+            apex: "dns1.kube-system".to_owned(),
+            address_hold: Duration::from_mins(10),
+            linger: Duration::from_secs(5),
+            ..K8sGateway::default()
+        };
+        scope.properties(directive, |words, scope| {
+            read_property(words, scope, &mut gateway)
+        });
+        all.push(Located::new(gateway, &directive.name.position));
+    }
+    all
+}
+
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    gateway: &mut K8sGateway,
+) -> Result<(), ConfigError> {
+    match words.current().text.as_str() {
+        "resources" => read_kinds(words, scope, gateway.resources.get_or_insert_default())?,
+        "ttl" => gateway.ttl = read_ttl(words)?,
+        "negative_ttl" => gateway.negative_ttl = read_ttl(words)?,
+        "apex" => gateway.apex = read_server(words)?,
+        "secondary" => gateway.secondary = Some(read_server(words)?),
+        "kubeconfig" => {
+            gateway.kubeconfig = Some(scope.path(&words.expect()?.text));
+            gateway.context = words.take().map(|token| token.text.clone());
+        }
+        "namespaces" => read_names(words, "-", &mut gateway.namespaces)?,
+        "gateways" => read_names(words, "-./", &mut gateway.gateways)?,
+        "gateway_namespaces" => read_names(words, "-", &mut gateway.gateway_namespaces)?,
+        "gateway_labels" => gateway
+            .gateway_labels
+            .push(selector(words.expect()?, words)?),
+        "service_types" => {
+            for token in words.expect_rest()? {
+                gateway.service_types.push(service_type(token, words)?);
+            }
+        }
+        "annotation_prefix" => {
+            for token in words.expect_rest()? {
+                gateway.annotation_prefixes.push(prefix(token, words)?);
+            }
+        }
+        "ingressClasses" => gateway
+            .ingress_classes
+            .extend(words.expect_rest()?.iter().map(|it| it.text.clone())),
+        "gatewayClasses" => gateway
+            .gateway_classes
+            .extend(words.expect_rest()?.iter().map(|it| it.text.clone())),
+        "serviceLabelSelectors" => {
+            for token in words.expect_rest()? {
+                gateway.service_selectors.push(selector(token, words)?);
+            }
+        }
+        "labels" => gateway.labels.push(selector(words.expect()?, words)?),
+        "annotations" => gateway.annotations.push(selector(words.expect()?, words)?),
+        "nodeAddressType" => {
+            gateway.external_nodes = match words.expect()?.text.as_str() {
+                "InternalIP" => false,
+                "ExternalIP" => true,
+                _ => return Err(words.error("write InternalIP or ExternalIP")),
+            };
+        }
+        "target" => read_targets(words, gateway)?,
+        "address_hold" => gateway.address_hold = read_time(words, "address_hold")?,
+        "linger" => gateway.linger = read_time(words, "linger")?,
+        "publish_only" => gateway.publish_only = true,
+        "fallthrough" => gateway.fallthrough = Some(Fallthrough::read(words)?),
+        _ => return Err(words.unknown_property()),
+    }
+    words.end()
+}
+
+fn read_kinds(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    kinds: &mut Vec<&'static str>,
+) -> Result<(), ConfigError> {
+    for token in words.expect_rest()? {
+        let word = &token.text;
+        match KINDS
+            .into_iter()
+            .find(|kind| kind.eq_ignore_ascii_case(word))
+        {
+            Some(kind) => kinds.push(kind),
+            None if word == "VirtualServer" => scope.sink.warn(
+                &token.position,
+                "'VirtualServer' is not supported: create an Ingress or a DNSEndpoint for its \
+                 names",
+            ),
+            None => {
+                let nearest = suggestion(word, KINDS);
+                let message = format!(
+                    "unknown resource '{word}'{nearest}: write any of {}",
+                    KINDS.join(" ")
+                );
+                return Err(words.error_at(token, message));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn read_server(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
+    let text = &words.expect()?.text;
+    match Name::from_host(text) {
+        Ok(name) if !name.is_wildcard() => Ok(text.to_ascii_lowercase()),
+        _ => Err(words.error(format!(
+            "'{text}': write SERVICE.NAMESPACE, or a name with a final dot"
+        ))),
+    }
+}
+
+/// Parses object names, which may contain lowercase letters, digits and the characters in `others`.
+fn read_names(
+    words: &mut ArgumentCursor<'_>,
+    others: &str,
+    names: &mut Vec<String>,
+) -> Result<(), ConfigError> {
+    for token in words.expect_rest()? {
+        let text = &token.text;
+        let is_allowed =
+            |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || others.contains(c);
+        if text.is_empty() || !text.chars().all(is_allowed) {
+            let message = format!("'{text}': write lower-case letters, digits and '{others}'");
+            return Err(words.error_at(token, message));
+        }
+        names.push(text.clone());
+    }
+    Ok(())
+}
+
+/// Parses a word as a label selector.
+fn selector(token: &Token, words: &ArgumentCursor<'_>) -> Result<LabelSelector, ConfigError> {
+    token.text.parse().map_err(|error: SelectorError| {
+        words.error_at(token, format!("{error}; quote a selector that has spaces"))
+    })
+}
+
+fn service_type(token: &Token, words: &ArgumentCursor<'_>) -> Result<&'static str, ConfigError> {
+    let word = &token.text;
+    let known = SERVICE_TYPES
+        .into_iter()
+        .find(|it| it.eq_ignore_ascii_case(word));
+    known.ok_or_else(|| {
+        let all = SERVICE_TYPES.join(" ");
+        words.error_at(
+            token,
+            format!("unknown Service type '{word}': write any of {all}"),
+        )
+    })
+}
+
+/// Reads the prefix of an annotation key, which is a DNS subdomain and a slash.
+fn prefix(token: &Token, words: &ArgumentCursor<'_>) -> Result<String, ConfigError> {
+    let text = &token.text;
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
+    match text.strip_suffix('/') {
+        Some(domain) if !domain.is_empty() && domain.chars().all(is_allowed) => Ok(text.clone()),
+        _ => Err(words.error_at(
+            token,
+            format!("'{text}': write a lower-case domain and a slash, as in internal.example.org/"),
+        )),
+    }
+}
+
+/// Parses the arguments of `target`: addresses and public address keywords, or a single host name.
+fn read_targets(
+    words: &mut ArgumentCursor<'_>,
+    gateway: &mut K8sGateway,
+) -> Result<(), ConfigError> {
+    let tokens = words.expect_rest()?;
+    (gateway.targets, gateway.alias) = (Vec::new(), None);
+    for token in tokens {
+        match (token.text.parse(), portolan_target::alias(&token.text)) {
+            (Ok(target), _) => gateway.targets.push(target),
+            (_, Some(alias)) if tokens.len() == 1 => gateway.alias = Some(alias),
+            (Err(remedy), _) => {
+                return Err(words.error_at(
+                    token,
+                    format!("'{}': {remedy}, or one name alone", token.text),
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Parses a duration of at most 24 hours.
+fn read_time(words: &mut ArgumentCursor<'_>, what: &str) -> Result<Duration, ConfigError> {
+    match words.duration(what)? {
+        time if time <= Duration::from_hours(24) => Ok(time),
+        _ => Err(words.error(format!("{what} is too long: write 0s to 24h"))),
+    }
+}
