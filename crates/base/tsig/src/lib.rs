@@ -10,6 +10,7 @@ mod algorithm;
 mod clock;
 mod exchange;
 mod key;
+pub mod key_file;
 mod keys;
 mod record;
 mod refusal;
