@@ -84,6 +84,7 @@ pub use shape::RecordItem;
 pub use shape::RecordOwner;
 pub use shape::SecondaryCause;
 pub use shape::SourceItem;
+pub use shape::TopName;
 pub use shape::UpstreamItem;
 pub use similar::SimilarNames;
 pub use status::ServerStatus;

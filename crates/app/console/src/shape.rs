@@ -190,3 +190,12 @@ pub struct SourceItem {
     /// The source's current error, if any.
     pub problem: Option<String>,
 }
+
+/// A frequently queried name and its count.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopName {
+    /// The queried name.
+    pub name: String,
+    /// The number of sampled queries for the name. Not every query is sampled.
+    pub count: u64,
+}

@@ -39,25 +39,25 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::SystemTime;
 
+pub(crate) use portolan_console::TopName;
 use portolan_pool::PoolRegistry;
 use portolan_proto::Name;
 use portolan_server::Server;
+use portolan_table::change_history::now;
 use portolan_table::is_reverse;
+use portolan_table::writer::BuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub(crate) use self::top_names::TopName;
 use self::traffic::TrafficHistory;
 use crate::active_config::ActiveConfig;
 use crate::clusters;
 use crate::flush::ActiveCaches;
 use crate::publish::Publishers;
 use crate::services::SharedServices;
-use portolan_table::change_history::now;
-use portolan_table::writer::BuilderHandle;
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

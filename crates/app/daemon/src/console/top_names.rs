@@ -2,18 +2,9 @@
 //! page.
 
 use portolan_console::ListPage;
-use serde::Deserialize;
-use serde::Serialize;
+use portolan_console::TopName;
 
 use super::Console;
-
-/// A frequently queried name and its count.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TopName {
-    pub(crate) name: String,
-    /// The number of sampled queries for the name. Not every query is sampled.
-    pub(crate) count: u64,
-}
 
 impl Console {
     /// Returns the most frequently queried names since sampling was turned on, in descending order.
