@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -10,6 +11,7 @@ use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::ValidatedConfig;
 use portolan_config::{self as config};
+use portolan_corefile::location::ConfigLocation;
 use portolan_forward::AllowedClients;
 use portolan_forward::HostInterfaceAddress;
 use portolan_proto::Name;
@@ -21,13 +23,12 @@ use portolan_server::ListenerSettings;
 use portolan_server::ProxyPolicy;
 use portolan_server::SocketOptions;
 use portolan_server::Stage;
+use portolan_server::TimeoutOverrides;
 use portolan_server::TrustedProxies;
 
 use crate::addresses;
 use crate::services::SharedServices;
 use crate::tls;
-use crate::translate;
-use portolan_corefile::location::ConfigLocation;
 
 /// The settings of all listeners of a configuration.
 #[derive(Default)]
@@ -68,7 +69,7 @@ impl ListenerSetup {
             }
             let sockets = first(&blocks, |block| &block.multisocket);
             let sockets = sockets
-                .map(|it| translate::sockets(it.value))
+                .map(|it| translate_sockets(it.value))
                 .unwrap_or_default();
             listeners.settings.insert(addr, (sockets, settings));
         }
@@ -150,7 +151,7 @@ fn settings(scheme: ListenScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
         .unwrap_or_default();
     ListenerSettings {
         timeouts: timeouts
-            .map(|it| translate::timeouts(it.value))
+            .map(|it| translate_timeouts(it.value))
             .unwrap_or_default(),
         tls: None,
         rate_limiter: None,
@@ -183,5 +184,27 @@ fn proxies(directive: &config::ProxyProto) -> TrustedProxies {
             config::ProxyPolicy::Reject => ProxyPolicy::Reject,
             config::ProxyPolicy::Skip => ProxyPolicy::Skip,
         },
+    }
+}
+
+/// Translates a `multisocket` directive.
+fn translate_sockets(from: config::Multisocket) -> SocketOptions {
+    let octets = |octets| usize::try_from(octets).unwrap_or(usize::MAX);
+    let defaults = SocketOptions::default();
+    SocketOptions {
+        count: from.sockets.map(usize::from).and_then(NonZeroUsize::new),
+        receive_buffer: from.receive_buffer.map_or(defaults.receive_buffer, octets),
+        send_buffer: from.send_buffer.map(octets),
+        segmentation: from.segmentation,
+    }
+}
+
+/// Translates a `timeouts` directive.
+fn translate_timeouts(from: config::Timeouts) -> TimeoutOverrides {
+    TimeoutOverrides {
+        read: from.read,
+        write: from.write,
+        idle: from.idle,
+        queries: from.queries,
     }
 }
