@@ -25,6 +25,7 @@ mod special;
 mod status;
 mod terminal;
 mod unsigned;
+mod url;
 
 pub use age::age;
 pub use chart::CHART_POINTS;
@@ -92,3 +93,5 @@ pub use status::StatusOverview;
 pub use terminal::show_explanation;
 pub use terminal::show_records;
 pub use terminal::show_status;
+pub use url::escaped;
+pub use url::unescaped;
