@@ -13,17 +13,17 @@ use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use arc_swap::ArcSwap;
 use portolan_cluster as cluster;
+pub(crate) use portolan_cluster::ActiveClusters;
 use portolan_config::DockerCluster;
 use portolan_config::ServerBlock;
+use portolan_corefile::location::ConfigLocation;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub(crate) use self::translate::identity;
-use portolan_corefile::location::ConfigLocation;
-use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// A running cluster member and the configuration that it was requested with.
 #[derive(Clone, Debug)]
@@ -35,10 +35,6 @@ pub(crate) struct RunningMember {
     settings: cluster::ClusterSettings,
     pub(crate) cluster: Arc<cluster::ClusterHandle>,
 }
-
-/// A shared view of the running clusters, read by the console and the admin endpoints.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ActiveClusters(Arc<ArcSwap<Vec<Arc<cluster::ClusterHandle>>>>);
 
 const PLUGIN: &str = "docker-cluster";
 
@@ -123,6 +119,12 @@ impl RunningMember {
     }
 }
 
+impl AsRef<Arc<cluster::ClusterHandle>> for RunningMember {
+    fn as_ref(&self) -> &Arc<cluster::ClusterHandle> {
+        &self.cluster
+    }
+}
+
 /// Waits up to `SETTLE_TIMEOUT` for newly started members to receive their peers' records. Until
 /// then, names of other hosts would be unknown.
 pub(crate) async fn wait_until_settled(next: &[RunningMember], before: &[RunningMember]) {
@@ -184,20 +186,5 @@ pub(crate) async fn discard(next: Vec<RunningMember>, before: &[RunningMember]) 
         if !running.is_among(before) {
             running.cluster.leave().await;
         }
-    }
-}
-
-impl ActiveClusters {
-    /// Replaces the set of active clusters.
-    pub(crate) fn replace(&self, running: &[RunningMember]) {
-        let clusters = running.iter().map(|running| Arc::clone(&running.cluster));
-        self.0.store(Arc::new(clusters.collect()));
-    }
-
-    /// Returns the members of all active clusters.
-    pub(crate) fn members(&self) -> Vec<cluster::MemberStatus> {
-        let clusters = self.0.load();
-        let members = clusters.iter().map(|cluster| cluster.members());
-        members.flat_map(|members| members.to_vec()).collect()
     }
 }

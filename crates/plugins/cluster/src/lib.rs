@@ -25,6 +25,7 @@
 
 #![forbid(unsafe_code)]
 
+mod active;
 mod advertise;
 mod attachment;
 mod cluster;
@@ -52,6 +53,7 @@ mod validate;
 mod versions;
 mod wire;
 
+pub use active::ActiveClusters;
 pub use advertise::AdvertiseError;
 pub use attachment::LayerAttachment;
 pub use attachment::LayerFeed;

@@ -1,6 +1,5 @@
 //! Hosts files: the parser, and the task that monitors the files of one `hosts` directive.
 
-mod config;
 pub mod directive;
 mod lines;
 mod metrics;
@@ -8,10 +7,7 @@ mod parse;
 mod report;
 mod task;
 
-pub use config::DEFAULT_RELOAD;
-pub use config::DEFAULT_TTL;
-pub use config::HostsConfig;
-pub use config::InlineLine;
+pub use directive::Hosts;
 pub use lines::HostsLineMatch;
 pub use lines::lines_with;
 pub use metrics::HostsMetrics;

@@ -2,7 +2,7 @@
 //!
 //! A [hosts file](hosts) or a [Traefik file](traefik) becomes rows of the record table: a task
 //! loads the files of one directive, monitors them, and sends the changes as
-//! [`ChangeBatch`](portolan_table::Batch)es. The task knows nothing about lookups, the Corefile or
+//! [`ChangeBatch`](portolan_table::Batch)es. The task knows nothing about lookups or
 //! clients. A [zone file](zones) becomes a zone instead, from which queries are answered directly.
 //!
 //! The code that the formats share is split into decisions and I/O:
@@ -39,10 +39,10 @@ mod watch_paths;
 mod write_watch;
 pub mod zones;
 
-pub use hosts::HostsConfig;
+pub use hosts::Hosts;
+pub use hosts::Hosts as HostsConfig;
 pub use hosts::HostsMetrics;
 pub use hosts::HostsTask;
-pub use hosts::InlineLine;
 pub use mounts::is_stale_mount;
 pub use problems::STALE_MOUNT;
 pub use problems::stale_mount;

@@ -323,7 +323,6 @@ fn subject(target: &MonitorConfig) -> String {
 
 #[cfg(test)]
 mod tests {
-    use portolan_table::LayerId;
 
     use super::*;
     use crate::hosts;
@@ -339,7 +338,7 @@ mod tests {
             kind: path_error,
             has_old_content,
         };
-        let target = hosts::target(&hosts::HostsConfig::new(LayerId(1)));
+        let target = hosts::target(&hosts::Hosts::default());
         path_problem(&target, &path_error, has_siblings).map(|problem| problem.kind)
     }
 

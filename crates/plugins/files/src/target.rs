@@ -1,5 +1,6 @@
 //! The settings of a file monitor.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::paths::FileSelection;
@@ -31,4 +32,10 @@ pub(crate) struct MonitorConfig {
     /// Whether a file that ends with a complete line is accepted although more may follow, because
     /// a prefix of it is valid.
     pub(crate) accepts_partial: bool,
+}
+
+/// Converts configured paths to the text form that a monitor uses.
+pub(crate) fn path_texts(paths: &[PathBuf]) -> Vec<String> {
+    let texts = paths.iter().map(|path| path.to_string_lossy().into_owned());
+    texts.collect()
 }

@@ -4,10 +4,10 @@
 //! A file is rendered as a template, parsed as YAML or TOML, and searched for routers with rules.
 //! Only the rules are examined; the rest of the file is not validated.
 
-mod config;
 pub mod directive;
 mod env_file;
 mod environment;
+mod inputs;
 mod metrics;
 mod name_index;
 mod report;
@@ -15,15 +15,17 @@ mod router;
 mod routers;
 mod task;
 
-pub use config::DEFAULT_RELOAD;
-pub use config::DEFAULT_TTL;
-pub use config::EnvVariables;
-pub use config::TraefikConfig;
+pub use directive::TraefikExternals;
+pub use directive::TraefikExternals as TraefikConfig;
+pub use inputs::EnvVariables;
+pub use inputs::TraefikInputs;
+pub use inputs::process_variables;
 pub use metrics::TraefikMetrics;
 pub use router::router_with;
 pub use task::TraefikTask;
 
-const PLUGIN: &str = "traefik-externals";
+/// The name of the directive, for logs and problems.
+pub const PLUGIN: &str = "traefik-externals";
 
 /// The maximum size of a Traefik file or an env file, in bytes.
 pub const MAX_FILE_SIZE: u64 = 1 << 20;

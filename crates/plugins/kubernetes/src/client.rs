@@ -12,7 +12,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::access::ClusterAccess;
 use crate::api::ApiServerClient;
-use crate::config::KubernetesConfig;
+use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
 use crate::watcher::KindWatcher;
@@ -64,7 +64,7 @@ impl KubernetesClients {
     pub fn client(
         &self,
         access: ClusterAccess,
-        config: &KubernetesConfig,
+        config: &K8sGateway,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> prometheus::Result<Arc<KubernetesClient>> {

@@ -21,6 +21,17 @@ use portolan_target::AddressTarget;
 use portolan_text::LabelSelector;
 use portolan_text::SelectorError;
 
+use crate::kind::ResourceKind;
+
+/// The name of the directive, for logs and problems.
+pub const PLUGIN: &str = "k8s_gateway";
+
+/// The prefixes of the annotations of external-dns, unless others are configured.
+const DEFAULT_PREFIXES: [&str; 2] = [
+    "external-dns.kubernetes.io/",
+    "external-dns.alpha.kubernetes.io/",
+];
+
 /// The syntax of the directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...]")
     .shaped(TomlShape::Tables)
@@ -57,8 +68,8 @@ pub const FORM: DirectiveForm = DirectiveForm::new("k8s_gateway [ZONES...]")
 pub struct K8sGateway {
     /// The zones to serve. Defaults to the block's zones.
     pub zones: Vec<Name>,
-    /// The resource kinds in order of precedence, or `None` if the property is absent.
-    pub resources: Option<Vec<&'static str>>,
+    /// The resource kinds in order of precedence, or `None` for the default kinds.
+    pub resources: Option<Vec<ResourceKind>>,
     /// TTL in seconds. Default 60.
     pub ttl: u32,
     /// The TTL of negative answers, in seconds. Default 30.
@@ -103,24 +114,24 @@ pub struct K8sGateway {
     pub address_hold: Duration,
     /// The time for which the names of a deleted object are still served. Default 5 seconds.
     pub linger: Duration,
-    /// Whether the names are only published, and not used to answer queries.
+    /// Whether objects are interpreted as external-dns does and only published, not served.
     pub publish_only: bool,
     /// The unknown names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
 }
 
 /// The resource kinds that can provide names.
-const KINDS: [&str; 10] = [
-    "Ingress",
-    "Service",
-    "HTTPRoute",
-    "TLSRoute",
-    "GRPCRoute",
-    "TCPRoute",
-    "UDPRoute",
-    "Gateway",
-    "DNSEndpoint",
-    "Node",
+const KINDS: [ResourceKind; 10] = [
+    ResourceKind::Ingress,
+    ResourceKind::Service,
+    ResourceKind::HttpRoute,
+    ResourceKind::TlsRoute,
+    ResourceKind::GrpcRoute,
+    ResourceKind::TcpRoute,
+    ResourceKind::UdpRoute,
+    ResourceKind::Gateway,
+    ResourceKind::DnsEndpoint,
+    ResourceKind::Node,
 ];
 
 const SERVICE_TYPES: [&str; 4] = ["ClusterIP", "NodePort", "LoadBalancer", "ExternalName"];
@@ -134,6 +145,66 @@ impl K8sGateway {
             false => Name::from_ascii_or_idn(&format!("{server}.{zone}")).ok(),
         };
         servers.filter_map(name).collect()
+    }
+
+    /// Returns whether `service`, written as `NAME.NAMESPACE`, is one of the name servers.
+    pub(crate) fn is_server(&self, service: &str) -> bool {
+        self.apex == service || self.secondary.as_deref() == Some(service)
+    }
+
+    /// Returns whether `name` is within one of the zones.
+    pub fn covers(&self, name: &Name) -> bool {
+        self.zones.iter().any(|zone| name.is_within(zone))
+    }
+
+    /// Returns the kinds that produce names, in order of precedence.
+    pub(crate) fn kinds(&self) -> &[ResourceKind] {
+        self.resources.as_deref().unwrap_or(&[
+            ResourceKind::Ingress,
+            ResourceKind::Service,
+            ResourceKind::HttpRoute,
+            ResourceKind::TlsRoute,
+            ResourceKind::GrpcRoute,
+        ])
+    }
+
+    /// Returns the namespaces in which a kind is listed. An empty slice means the whole cluster.
+    pub(crate) fn namespaces_of(&self, kind: ResourceKind) -> &[String] {
+        match kind {
+            ResourceKind::Node | ResourceKind::Namespace => &[],
+            ResourceKind::Gateway if !self.gateway_namespaces.is_empty() => {
+                &self.gateway_namespaces
+            }
+            _ => &self.namespaces,
+        }
+    }
+
+    /// Returns the prefixes of the annotations of external-dns, by precedence.
+    pub(crate) fn prefixes(&self) -> impl Iterator<Item = &str> {
+        let is_default = self.annotation_prefixes.is_empty();
+        let defaults = DEFAULT_PREFIXES.into_iter().filter(move |_| is_default);
+        let configured = self.annotation_prefixes.iter().map(String::as_str);
+        configured.chain(defaults.map(|prefix| -> &str { prefix }))
+    }
+
+    /// Returns the keys of the labels and annotations to keep, without duplicates. A key that ends
+    /// in `/` is a prefix.
+    pub(crate) fn selected_keys(&self) -> Vec<String> {
+        // The default prefixes are always kept, so that directives can share their watches.
+        let mut keys = DEFAULT_PREFIXES.map(str::to_owned).to_vec();
+        keys.extend_from_slice(&self.annotation_prefixes);
+        for selector in self
+            .labels
+            .iter()
+            .chain(&self.annotations)
+            .chain(&self.service_selectors)
+            .chain(&self.gateway_labels)
+        {
+            keys.extend(selector.keys().map(str::to_owned));
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        keys
     }
 }
 
@@ -228,13 +299,13 @@ fn read_property(
 fn read_kinds(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
-    kinds: &mut Vec<&'static str>,
+    kinds: &mut Vec<ResourceKind>,
 ) -> Result<(), ConfigError> {
     for token in words.expect_rest()? {
         let word = &token.text;
         match KINDS
             .into_iter()
-            .find(|kind| kind.eq_ignore_ascii_case(word))
+            .find(|kind| kind.name().eq_ignore_ascii_case(word))
         {
             Some(kind) => kinds.push(kind),
             None if word == "VirtualServer" => scope.sink.warn(
@@ -243,10 +314,11 @@ fn read_kinds(
                  names",
             ),
             None => {
-                let nearest = suggestion(word, KINDS);
+                let names = KINDS.map(ResourceKind::name);
+                let nearest = suggestion(word, names);
                 let message = format!(
                     "unknown resource '{word}'{nearest}: write any of {}",
-                    KINDS.join(" ")
+                    names.join(" ")
                 );
                 return Err(words.error_at(token, message));
             }

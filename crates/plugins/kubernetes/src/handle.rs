@@ -16,7 +16,7 @@ use portolan_table::RecordSource;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::config::KubernetesConfig;
+use crate::directive::K8sGateway;
 use crate::inventory::InventoryEntry;
 use crate::inventory::ObjectInventory;
 use crate::kind::ResourceKind;
@@ -25,7 +25,7 @@ use crate::records::ZoneRecords;
 
 /// The shared state of a running `k8s_gateway` source, used for readiness checks and diagnostics.
 pub struct KubernetesHandle {
-    config: Arc<KubernetesConfig>,
+    config: Arc<K8sGateway>,
     cluster: Arc<str>,
     /// The source's objects. DNS queries never take this lock.
     inventory: Mutex<ObjectInventory>,
@@ -59,7 +59,7 @@ pub enum KubernetesSourceError {
 const MAX_REPORTED_OBJECTS: usize = 8;
 
 impl KubernetesHandle {
-    pub(crate) fn new(config: KubernetesConfig, cluster: Arc<str>, now: Instant) -> Self {
+    pub(crate) fn new(config: K8sGateway, cluster: Arc<str>, now: Instant) -> Self {
         let config = Arc::new(config);
         Self {
             inventory: Mutex::new(ObjectInventory::new(Arc::clone(&config), now)),
@@ -76,7 +76,7 @@ impl KubernetesHandle {
     }
 
     /// Returns the configuration of the source's directive.
-    pub fn config(&self) -> &KubernetesConfig {
+    pub fn config(&self) -> &K8sGateway {
         &self.config
     }
 

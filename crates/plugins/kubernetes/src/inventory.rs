@@ -16,7 +16,7 @@ use portolan_target::PublicAddresses;
 use tokio::time::Instant;
 
 pub(crate) use self::entry::InventoryEntry;
-use crate::config::KubernetesConfig;
+use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::object::ObjectSet;
 use crate::outcome::OmissionReason;
@@ -26,7 +26,7 @@ use crate::records::{self};
 
 /// The objects of one directive, with the names that each produces.
 pub(crate) struct ObjectInventory {
-    config: Arc<KubernetesConfig>,
+    config: Arc<K8sGateway>,
     /// The objects, sorted by key.
     entries: Vec<InventoryEntry>,
     /// The bit set of the kinds that have been listed.
@@ -50,7 +50,7 @@ pub(crate) struct KindStats {
 }
 
 impl ObjectInventory {
-    pub(crate) fn new(config: Arc<KubernetesConfig>, now: Instant) -> Self {
+    pub(crate) fn new(config: Arc<K8sGateway>, now: Instant) -> Self {
         Self {
             grace: Some(now + config.address_hold),
             config,

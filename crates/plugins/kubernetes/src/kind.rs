@@ -89,11 +89,6 @@ impl ResourceKind {
         KINDS.iter().map(|it| it.0)
     }
 
-    /// Returns the kind with this API name, such as `HTTPRoute`.
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::all().find(|kind| kind.name() == name)
-    }
-
     /// Returns the kind's name in the Kubernetes API.
     pub fn name(self) -> &'static str {
         KINDS[self as usize].1

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use portolan_text::LabelSelector;
 
-use crate::config::KubernetesConfig;
+use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 
 /// The fields of a Kubernetes object that are needed to derive DNS names.
@@ -251,7 +251,7 @@ impl KeyValuePairs {
 
     /// Returns the trimmed value of the external-dns annotation `key`, or `None` if it is missing
     /// or empty.
-    pub(crate) fn external(&self, config: &KubernetesConfig, key: &str) -> Option<&str> {
+    pub(crate) fn external(&self, config: &K8sGateway, key: &str) -> Option<&str> {
         let find = |prefix: &str| {
             self.0
                 .iter()

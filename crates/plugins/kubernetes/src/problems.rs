@@ -3,7 +3,7 @@
 use portolan_problems::Problem;
 use portolan_problems::ProblemKind;
 
-use crate::config::PLUGIN;
+use crate::directive::PLUGIN;
 use crate::kind::ResourceKind as Resource;
 use crate::object::MAX_OBJECTS;
 use crate::object::ObjectKey;

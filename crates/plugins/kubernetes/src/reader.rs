@@ -19,7 +19,7 @@ use portolan_table::Precedence;
 use portolan_target::PublicAddresses;
 
 use self::targets::ResolvedTargets;
-use crate::config::KubernetesConfig;
+use crate::directive::K8sGateway;
 use crate::object::KeyValuePairs;
 use crate::object::KubeObject;
 use crate::object::ObjectSet;
@@ -33,7 +33,7 @@ struct ObjectReader<'a> {
     object: &'a KubeObject,
     /// All objects that this one may refer to.
     objects: &'a ObjectSet,
-    config: &'a KubernetesConfig,
+    config: &'a K8sGateway,
     /// The public addresses of this host.
     public: PublicAddresses,
     /// The TTL and options for the names that are added next.
@@ -60,7 +60,7 @@ const MAX_QUOTED: usize = 80;
 pub(crate) fn read(
     object: &KubeObject,
     objects: &ObjectSet,
-    config: &KubernetesConfig,
+    config: &K8sGateway,
     public: PublicAddresses,
 ) -> ObjectRecords {
     if !config.kinds().contains(&object.key.kind) {

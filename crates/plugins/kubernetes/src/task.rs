@@ -24,8 +24,8 @@ use tracing::info;
 
 use crate::client::KubernetesClient;
 use crate::client::WatchHandle;
-use crate::config::KubernetesConfig;
-use crate::config::PLUGIN;
+use crate::directive::K8sGateway;
+use crate::directive::PLUGIN;
 use crate::handle::KubernetesHandle;
 use crate::handle::KubernetesSourceError;
 use crate::inventory::KindStats;
@@ -86,7 +86,7 @@ const ZONE_HOLD_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Starts the task of a Kubernetes source, which runs until `stop` is cancelled.
 pub fn follow(
-    mut config: KubernetesConfig,
+    mut config: K8sGateway,
     client: Arc<KubernetesClient>,
     public: watch::Receiver<PublicAddresses>,
     sink: KubernetesSink,

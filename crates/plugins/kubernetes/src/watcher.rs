@@ -17,7 +17,7 @@ use tracing::warn;
 
 pub(crate) use self::state::WatcherContext;
 pub(crate) use self::state::WatcherState;
-use crate::config::PLUGIN;
+use crate::directive::PLUGIN;
 use crate::json;
 use crate::kind::ResourceKind;
 use crate::object::KubeObject;

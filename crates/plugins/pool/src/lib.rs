@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Queries read the table as for any other name. Weights and `answer N` are applied to each
-//! response, by [`portolan_target::Pool::draw`].
+//! response, by the [`response_filter`].
 
 #![forbid(unsafe_code)]
 
@@ -21,12 +21,14 @@ mod pools;
 mod problems;
 mod resolved;
 mod running;
+mod selector;
 mod status;
 
 pub use group::PoolGroup;
 pub use pools::PoolRegistry;
 pub use pools::PoolSink;
 pub use resolved::SharedPool;
+pub use selector::response_filter;
 pub use status::HostStatus;
 pub use status::PoolStatus;
 pub use status::TargetState;

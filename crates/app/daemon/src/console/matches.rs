@@ -211,10 +211,7 @@ impl SourceMatches {
             });
         let inline = |config: &Arc<HostsConfig>| {
             let line = config.inline.get(line.number.checked_sub(1)?)?;
-            // The position has the form `file:line:column`.
-            let (file_and_line, _) = line.position.rsplit_once(':')?;
-            let (file, line) = file_and_line.rsplit_once(':')?;
-            Some((file.to_owned(), line.parse::<usize>().ok()?))
+            Some((line.position.file.to_string(), line.position.line as usize))
         };
         if let Some((file, line)) = config.and_then(inline) {
             owner.kind = "config".to_owned();

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use portolan_config as config;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
@@ -31,7 +30,7 @@ pub(super) struct HostsDirective {
 
 /// The configuration of a block's `hosts` source.
 struct HostsSourceConfig {
-    directive: Located<config::Hosts>,
+    directive: Located<files::Hosts>,
     /// The publishers that publish all of the block's names.
     all_names: Vec<String>,
     families: files::HostsMetrics,
@@ -89,10 +88,11 @@ impl SourceConfig for HostsSourceConfig {
             let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
             let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
-            let task_config = build_config(&self.directive.value, context.layer);
-            let inspector = SourceInspector::Hosts(Arc::new(task_config.clone()));
+            let hosts = Arc::new(self.directive.value.clone());
+            let inspector = SourceInspector::Hosts(Arc::clone(&hosts));
             let handle = files::HostsTask::spawn(
-                task_config,
+                hosts,
+                context.layer,
                 context.parts.builder.batches(),
                 self.families.clone(),
                 &context.parts.tasks,
@@ -106,29 +106,5 @@ impl SourceConfig for HostsSourceConfig {
                 ..SourceHandles::from_files(handle.ready, inspector)
             })
         })
-    }
-}
-
-/// Translates a `hosts` directive into the configuration of its task.
-fn build_config(from: &config::Hosts, layer: LayerId) -> files::HostsConfig {
-    files::HostsConfig {
-        paths: from
-            .files
-            .iter()
-            .map(|path| path.to_string_lossy().into_owned())
-            .collect(),
-        inline: from
-            .inline
-            .iter()
-            .map(|line| files::InlineLine {
-                text: line.value.clone(),
-                position: line.position.to_string(),
-            })
-            .collect(),
-        zones: from.zones.clone(),
-        ttl: from.ttl,
-        reverse: from.reverse,
-        reload: from.reload,
-        ..files::HostsConfig::new(layer)
     }
 }

@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
-use portolan_config as config;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
 use portolan_kubernetes::ClusterAccess;
+use portolan_kubernetes::K8sGateway;
 use portolan_kubernetes::KubernetesClients;
-use portolan_kubernetes::KubernetesConfig;
 use portolan_kubernetes::KubernetesSink;
 use portolan_kubernetes::PLUGIN;
-use portolan_kubernetes::ResourceKind;
 use portolan_server::LocalLayer;
 use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
@@ -36,7 +34,7 @@ pub(super) struct K8sGatewayDirective(Arc<KubernetesClients>);
 
 /// The configuration of one `k8s_gateway` source.
 struct GatewaySourceConfig {
-    directive: Located<config::K8sGateway>,
+    directive: Located<K8sGateway>,
     /// The publishers for which the source's names are collected.
     publishers: Vec<String>,
     clients: Arc<KubernetesClients>,
@@ -52,7 +50,7 @@ impl K8sGatewayDirective {
 impl SourceDirective for K8sGatewayDirective {
     fn sources(&self, block: &ServerBlock) -> Vec<Box<dyn SourceConfig>> {
         let takes_all = block.publish.iter().any(|it| it.all_names);
-        let source = |directive: &Located<config::K8sGateway>| {
+        let source = |directive: &Located<K8sGateway>| {
             Box::new(GatewaySourceConfig {
                 directive: directive.clone(),
                 publishers: match takes_all || directive.publish_only {
@@ -100,7 +98,7 @@ impl SourceConfig for GatewaySourceConfig {
 
     fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a> {
         Box::pin(async {
-            let (parts, config) = (context.parts, build_config(self.directive.value.clone()));
+            let (parts, config) = (context.parts, self.directive.value.clone());
             let client = self
                 .clients
                 .client(self.access()?, &config, &parts.tasks, &parts.stop)?;
@@ -148,39 +146,5 @@ impl GatewaySourceConfig {
             self.directive.kubeconfig.as_deref(),
             self.directive.context.as_deref(),
         )?)
-    }
-}
-
-/// Translates a `k8s_gateway` directive into the configuration of its source.
-fn build_config(directive: config::K8sGateway) -> KubernetesConfig {
-    KubernetesConfig {
-        zones: directive.zones,
-        resources: directive.resources.map(|kinds| {
-            kinds
-                .into_iter()
-                .filter_map(ResourceKind::from_name)
-                .collect()
-        }),
-        ttl: directive.ttl,
-        servers: std::iter::once(directive.apex)
-            .chain(directive.secondary)
-            .collect(),
-        namespaces: directive.namespaces,
-        ingress_classes: directive.ingress_classes,
-        gateway_classes: directive.gateway_classes,
-        gateways: directive.gateways,
-        gateway_namespaces: directive.gateway_namespaces,
-        gateway_labels: directive.gateway_labels,
-        service_types: directive.service_types,
-        annotation_prefixes: directive.annotation_prefixes,
-        service_selectors: directive.service_selectors,
-        labels: directive.labels,
-        annotations: directive.annotations,
-        external_nodes: directive.external_nodes,
-        targets: directive.targets,
-        alias: directive.alias,
-        address_hold: directive.address_hold,
-        linger: directive.linger,
-        publish_only: directive.publish_only,
     }
 }

@@ -1,16 +1,16 @@
 //! The `traefik-externals` directive: names from Traefik's configuration files.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_config as config;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
-use portolan_files::traefik::EnvVariables;
-use portolan_files::traefik::TraefikConfig;
+use portolan_files::traefik::PLUGIN;
+use portolan_files::traefik::TraefikExternals;
+use portolan_files::traefik::TraefikInputs;
 use portolan_files::traefik::TraefikMetrics;
 use portolan_files::traefik::TraefikTask;
+use portolan_files::traefik::process_variables;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 use portolan_server::LocalLayer;
@@ -19,7 +19,6 @@ use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::WildcardDepth;
 use prometheus::Registry;
-use tokio::sync::watch;
 
 use super::context::SourceContext;
 use super::directive::SingleSourceDirective;
@@ -41,7 +40,7 @@ pub(super) struct TraefikExternalsDirective {
 
 /// The configuration of a block's `traefik-externals` source.
 struct TraefikSourceConfig {
-    directive: Located<config::TraefikExternals>,
+    directive: Located<TraefikExternals>,
     /// The publishers that publish all of the block's names.
     all_names: Vec<String>,
     families: TraefikMetrics,
@@ -49,8 +48,6 @@ struct TraefikSourceConfig {
 
 /// Counts the queries that reach the directive.
 struct TraefikQueryCounter(TraefikMetrics);
-
-pub(crate) const PLUGIN: &str = "traefik-externals";
 
 /// The TTL of negative answers for other record types, in seconds.
 const NEGATIVE_TTL: u32 = 30;
@@ -112,11 +109,15 @@ impl SourceConfig for TraefikSourceConfig {
             let publish_input = (!self.all_names.is_empty()).then(PublishInput::default);
             let feed = publish_input.as_ref().map(|it| it.feed.clone());
             context.add_layer(WildcardDepth::One, feed).await;
-            let host_ips = REQUESTER.follow(&self.directive.host, context);
-            let task_config = build_config(&self.directive.value, host_ips, context.layer);
-            let config = Arc::new(task_config.clone());
+            let inputs = TraefikInputs {
+                layer: context.layer,
+                variables: Arc::new(process_variables()),
+                host_ips: REQUESTER.follow(&self.directive.host, context),
+            };
+            let config = Arc::new(self.directive.value.clone());
             let handle = TraefikTask::spawn(
-                task_config,
+                Arc::clone(&config),
+                inputs,
                 context.parts.builder.batches(),
                 self.families.clone(),
                 &context.parts.tasks,
@@ -145,31 +146,4 @@ impl LookupLog for TraefikQueryCounter {
             self.0.count_query(qtype, plugin.is_some());
         }
     }
-}
-
-/// Translates a `traefik-externals` directive into the configuration of its task.
-fn build_config(
-    directive: &config::TraefikExternals,
-    host_ips: watch::Receiver<Vec<IpAddr>>,
-    layer: LayerId,
-) -> TraefikConfig {
-    let directory = directive.directory.to_string_lossy().into_owned();
-    let env_files = directive.env_files.iter();
-    TraefikConfig {
-        env_files: env_files
-            .map(|path| path.to_string_lossy().into_owned())
-            .collect(),
-        variables: Arc::new(variables()),
-        ttl: directive.ttl,
-        host_is_public: !directive.host.public.is_empty(),
-        host_ips,
-        ..TraefikConfig::new(layer, directory, Vec::new())
-    }
-}
-
-/// Returns the process's environment variables that are valid UTF-8.
-fn variables() -> EnvVariables {
-    std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect()
 }

@@ -64,6 +64,8 @@ pub struct Hosts {
     pub reverse: bool,
     /// The interval at which the files are checked for changes, or `None` for never. Default 5 s.
     pub reload: Option<Duration>,
+    /// Whether inotify is used in addition to polling. Only tests turn it off.
+    pub notify: bool,
     /// The unknown names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
     /// Whether types other than A, AAAA and PTR of a known name go to the
@@ -78,22 +80,29 @@ pub struct Hosts {
     pub localise_queries: Option<Vec<IpNet>>,
 }
 
+impl Default for Hosts {
+    fn default() -> Self {
+        Self {
+            files: Vec::new(),
+            zones: Vec::new(),
+            inline: Vec::new(),
+            ttl: DEFAULT_TTL,
+            reverse: true,
+            reload: Some(Duration::from_secs(5)),
+            notify: true,
+            fallthrough: None,
+            fallthrough_unsupported: false,
+            unknown_action: UnknownAction::ServFail,
+            negative_ttl: 30,
+            localise_queries: None,
+        }
+    }
+}
+
 /// Parses the `hosts` directive of a server block.
 pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<Hosts>> {
     let directive = scope.once(written)?;
-    let mut hosts = Hosts {
-        files: Vec::new(),
-        zones: Vec::new(),
-        inline: Vec::new(),
-        ttl: 3600,
-        reverse: true,
-        reload: Some(Duration::from_secs(5)),
-        fallthrough: None,
-        fallthrough_unsupported: false,
-        unknown_action: UnknownAction::ServFail,
-        negative_ttl: 30,
-        localise_queries: None,
-    };
+    let mut hosts = Hosts::default();
     let arguments = read_arguments(
         &mut ArgumentCursor::arguments(scope.plugin, directive),
         scope,
@@ -295,6 +304,9 @@ fn read_reload(words: &mut ArgumentCursor<'_>) -> Result<Option<Duration>, Confi
     })?;
     Ok(Some(interval).filter(|interval| !interval.is_zero()))
 }
+
+/// The default TTL of records, in seconds.
+pub(super) const DEFAULT_TTL: u32 = 3600;
 
 /// The file that is read when none is named.
 const DEFAULT_FILE: &str = "/etc/hosts";

@@ -3,7 +3,7 @@
 
 use portolan_proto::Name;
 
-use super::HostsConfig;
+use super::Hosts;
 use super::MAX_FILE_SIZE;
 use super::parse::HostsParseOptions;
 use super::parse::parse_lines;
@@ -23,18 +23,18 @@ pub struct HostsLineMatch {
 }
 
 /// Returns the lines of a directive that define `name`, or would if they were valid. Blocks.
-pub fn lines_with(config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
-    let selection = target(config).selection;
+pub fn lines_with(config: &Hosts, name: &Name) -> Vec<HostsLineMatch> {
+    let target = target(config);
     let mut lines = Vec::new();
-    for path in &config.paths {
-        let PathListing::Files { found, .. } = paths::list(path, &selection) else {
+    for path in &target.paths {
+        let PathListing::Files { found, .. } = paths::list(path, &target.selection) else {
             continue;
         };
         for file in found {
             lines.extend(lines_of(&file.path, config, name));
         }
     }
-    let inline = config.inline.iter().map(|line| line.text.as_bytes());
+    let inline = config.inline.iter().map(|line| line.as_bytes());
     lines.extend(
         search(inline, config, name).map(|(number, error)| HostsLineMatch {
             file: None,
@@ -46,7 +46,7 @@ pub fn lines_with(config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
 }
 
 /// Returns the matching lines of one file, or none if it cannot be read.
-fn lines_of(path: &str, config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch> {
+fn lines_of(path: &str, config: &Hosts, name: &Name) -> Vec<HostsLineMatch> {
     let Ok(text) = portolan_text::file::read(path, MAX_FILE_SIZE) else {
         return Vec::new();
     };
@@ -63,10 +63,10 @@ fn lines_of(path: &str, config: &HostsConfig, name: &Name) -> Vec<HostsLineMatch
 /// invalid.
 fn search<'l>(
     lines: impl Iterator<Item = &'l [u8]>,
-    config: &HostsConfig,
+    config: &Hosts,
     name: &Name,
 ) -> impl Iterator<Item = (usize, Option<String>)> {
-    let options = HostsParseOptions::new(&HostsConfig {
+    let options = HostsParseOptions::new(&Hosts {
         reverse: false,
         ..config.clone()
     });
@@ -96,10 +96,10 @@ fn search<'l>(
 
 #[cfg(test)]
 mod tests {
-    use portolan_table::LayerId;
+    use portolan_corefile::position::Located;
+    use portolan_corefile::position::SourcePosition;
 
     use super::*;
-    use crate::InlineLine;
 
     #[test]
     fn valid_and_invalid_lines_with_a_name_are_found() {
@@ -108,13 +108,13 @@ mod tests {
         let text = "# app.x\n192.0.2.1 App.X b.x\n192.0.2 app.x\n192.0.2.1 myapp.x\n192.0.2 b.x";
         std::fs::write(&path, text).unwrap();
         let path = path.to_str().unwrap().to_owned();
-        let config = HostsConfig {
-            paths: vec![path.clone(), "/no/such/file".to_owned()],
-            inline: vec![InlineLine {
-                text: "192.0.2.2 app.x".to_owned(),
-                position: "Corefile:3:5".to_owned(),
-            }],
-            ..HostsConfig::new(LayerId(0))
+        let config = Hosts {
+            files: vec![path.clone().into(), "/no/such/file".into()],
+            inline: vec![Located::new(
+                "192.0.2.2 app.x".to_owned(),
+                &SourcePosition::start_of("Corefile"),
+            )],
+            ..Hosts::default()
         };
         let found = lines_with(&config, &"app.x".parse().unwrap());
         let line = |file: Option<&String>, number, error: Option<&str>| HostsLineMatch {

@@ -16,7 +16,7 @@ use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_table::RecordRow;
 
-use crate::hosts::HostsConfig;
+use crate::hosts::Hosts;
 
 /// The settings of a `hosts` directive that affect parsing.
 #[derive(Clone, Debug)]
@@ -119,7 +119,7 @@ pub(crate) fn parse_lines<'a>(
 }
 
 impl HostsParseOptions {
-    pub(crate) fn new(config: &HostsConfig) -> Self {
+    pub(crate) fn new(config: &Hosts) -> Self {
         Self {
             zones: config.zones.clone().into(),
             ttl: config.ttl,

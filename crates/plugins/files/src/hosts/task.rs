@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portolan_problems::ProblemReporter;
 use portolan_table::ChangeBatch;
+use portolan_table::LayerId;
 use portolan_table::RecordSource;
 use portolan_table::SourceChange;
 use tokio::sync::mpsc;
@@ -16,7 +17,7 @@ use tracing::info;
 use crate::follow::FileMonitor;
 use crate::follow::ScanResult;
 use crate::follow::spawn;
-use crate::hosts::HostsConfig;
+use crate::hosts::Hosts;
 use crate::hosts::HostsMetrics;
 use crate::hosts::MAX_FILE_SIZE;
 use crate::hosts::MAX_FILES;
@@ -34,11 +35,13 @@ use crate::sink::BatchSink;
 use crate::sink::FileTaskHandle;
 use crate::stopped::FileTaskError;
 use crate::target::MonitorConfig;
+use crate::target::path_texts;
 
 /// A task that keeps the rows of one `hosts` directive in sync with its files.
 #[derive(Debug)]
 pub struct HostsTask {
-    config: Arc<HostsConfig>,
+    config: Arc<Hosts>,
+    layer: LayerId,
     options: HostsParseOptions,
     monitor: FileMonitor,
     /// The gauges of each loaded file.
@@ -49,8 +52,8 @@ pub struct HostsTask {
 }
 
 impl HostsTask {
-    /// Starts the task. The first batch is sent as soon as the files are read and contains the rows
-    /// of all of them; later batches contain only changed files.
+    /// Starts the task. Its rows belong to `layer`. The first batch is sent as soon as the files are
+    /// read and contains the rows of all of them; later batches contain only changed files.
     ///
     /// The task ends when it is cancelled or the receiver of `changes` is closed. It does not
     /// withdraw its rows then; that is left to the caller.
@@ -59,7 +62,8 @@ impl HostsTask {
     ///
     /// Outside of a tokio runtime.
     pub fn spawn(
-        config: HostsConfig,
+        config: Arc<Hosts>,
+        layer: LayerId,
         changes: mpsc::Sender<ChangeBatch>,
         metrics: HostsMetrics,
         tracker: &TaskTracker,
@@ -70,7 +74,8 @@ impl HostsTask {
             options: HostsParseOptions::new(&config),
             monitor: FileMonitor::new(target(&config)),
             gauges: BTreeMap::new(),
-            config: Arc::new(config),
+            config,
+            layer,
             metrics,
             sink,
             reporter: ProblemReporter::new(),
@@ -158,18 +163,18 @@ impl HostsTask {
         if config.inline.is_empty() {
             return None;
         }
-        let lines = config.inline.iter().map(|line| line.text.as_bytes());
+        let lines = config.inline.iter().map(|line| line.as_bytes());
         let parsed = parse_lines(lines, &self.options);
         self.report(&INLINE.into(), &parsed, |number| {
             let line = config.inline.get(number - 1);
-            line.map_or_else(String::new, |line| line.position.clone())
+            line.map_or_else(String::new, |line| line.position.to_string())
         });
         Some(self.change(RecordSource::Inline, parsed))
     }
 
     fn change(&self, source: RecordSource, parsed: ParsedHosts) -> SourceChange {
         SourceChange {
-            layer: self.config.layer,
+            layer: self.layer,
             source,
             rows: parsed.rows,
         }
@@ -205,12 +210,12 @@ impl HostsTask {
 }
 
 /// Describes the files to monitor for a `hosts` directive.
-pub(crate) fn target(config: &HostsConfig) -> MonitorConfig {
+pub(crate) fn target(config: &Hosts) -> MonitorConfig {
     MonitorConfig {
         plugin: PLUGIN,
         kind: "hosts file",
         missing: "File does not exist",
-        paths: config.paths.clone(),
+        paths: path_texts(&config.files),
         optional: &[
             "/etc/hosts",
             "/etc/hosts.d",

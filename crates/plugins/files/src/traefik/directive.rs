@@ -3,6 +3,7 @@
 //! As in Joyride, environment variables override the settings in the file.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
@@ -36,14 +37,32 @@ pub struct TraefikExternals {
     pub enabled: bool,
     /// The directory of Traefik's files. Defaults to `/etc/traefik/external-enabled`.
     pub directory: PathBuf,
-    /// Files with variables for templates. Later files override earlier ones.
+    /// The paths or patterns of files with variables for templates. Later files override earlier
+    /// ones. They need not exist yet.
     pub env_files: Vec<PathBuf>,
     /// The addresses that the names resolve to.
     pub host: HostAddresses,
     /// TTL in seconds, 0..=2147483647. Default 60.
     pub ttl: u32,
+    /// The polling interval, which applies even without change notifications. Only tests change
+    /// the default of 5 s.
+    pub reload: Duration,
     /// The zones in which unknown names fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
+}
+
+impl Default for TraefikExternals {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            directory: PathBuf::from("/etc/traefik/external-enabled"),
+            env_files: Vec::new(),
+            host: HostAddresses::detected(),
+            ttl: 60,
+            reload: Duration::from_secs(5),
+            fallthrough: None,
+        }
+    }
 }
 
 /// Parses and merges the `traefik-externals` directives of a server block.
@@ -52,14 +71,7 @@ pub fn setup(
     written: &[&RawDirective],
 ) -> Option<Located<TraefikExternals>> {
     let position = &written.first()?.name.position;
-    let mut traefik = TraefikExternals {
-        enabled: true,
-        directory: PathBuf::from("/etc/traefik/external-enabled"),
-        env_files: Vec::new(),
-        host: HostAddresses::detected(),
-        ttl: 60,
-        fallthrough: None,
-    };
+    let mut traefik = TraefikExternals::default();
     let mut has_host = false;
     for directive in written {
         scope.warn_of_arguments(directive);

@@ -10,7 +10,7 @@
 
 use std::borrow::Cow;
 
-use super::config::EnvVariables;
+use super::inputs::EnvVariables;
 
 /// The parsed content of an env file.
 #[derive(Debug, Default)]

@@ -10,9 +10,9 @@ use tracing::info;
 use tracing::warn;
 
 use super::PLUGIN;
-use super::config::EnvVariables;
 use super::env_file;
 use super::env_file::EnvFile;
+use super::inputs::EnvVariables;
 use crate::follow::FileMonitor;
 use crate::problems::BAD_ENV_LINES;
 use crate::stopped::FileTaskError;

@@ -17,7 +17,7 @@ use portolan_yaml::TooComplexError;
 use portolan_yaml::YamlDocument;
 use portolan_yaml::YamlError;
 
-use super::config::EnvVariables;
+use super::inputs::EnvVariables;
 
 /// The host names and diagnostics from the routers of one Traefik file.
 #[derive(Debug, Default)]

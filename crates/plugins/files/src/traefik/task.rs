@@ -23,7 +23,8 @@ use super::EXTENSIONS;
 use super::MAX_FILE_SIZE;
 use super::MAX_FILES;
 use super::PLUGIN;
-use super::TraefikConfig;
+use super::TraefikExternals;
+use super::TraefikInputs;
 use super::TraefikMetrics;
 use super::environment::TemplateEnvironment;
 use super::metrics::TraefikGauges;
@@ -42,11 +43,13 @@ use crate::sink::BatchSink;
 use crate::sink::FileTaskHandle;
 use crate::stopped::FileTaskError;
 use crate::target::MonitorConfig;
+use crate::target::path_texts;
 
 /// A task that keeps the rows of one `traefik-externals` directive in sync with its files.
 #[derive(Debug)]
 pub struct TraefikTask {
-    config: TraefikConfig,
+    config: Arc<TraefikExternals>,
+    inputs: TraefikInputs,
     /// The monitor of the directory.
     monitor: FileMonitor,
     environment: TemplateEnvironment,
@@ -70,22 +73,24 @@ impl TraefikTask {
     ///
     /// Outside of a tokio runtime.
     pub fn spawn(
-        config: TraefikConfig,
+        config: Arc<TraefikExternals>,
+        inputs: TraefikInputs,
         changes: mpsc::Sender<ChangeBatch>,
         metrics: TraefikMetrics,
         tracker: &TaskTracker,
         cancel: CancellationToken,
     ) -> FileTaskHandle {
         let (sink, handle) = BatchSink::new(changes);
-        let host_ips = config.host_ips.borrow().clone();
+        let host_ips = inputs.host_ips.borrow().clone();
         let task = Self {
             host_ips,
             monitor: FileMonitor::new(directory(&config)),
-            environment: TemplateEnvironment::new(env_files(&config), &config.variables),
+            environment: TemplateEnvironment::new(env_files(&config), &inputs.variables),
             names: NameIndex::default(),
             report: TraefikReporter::default(),
             gauges: metrics.share(),
             config,
+            inputs,
             metrics,
             sink,
         };
@@ -110,8 +115,8 @@ impl TraefikTask {
             tokio::select! {
                 () = self.monitor.wait_for_change() => {}
                 () = self.environment.wait_for_change() => {}
-                () = wait_for_address_change(&mut self.config.host_ips) => {
-                    self.host_ips.clone_from(&self.config.host_ips.borrow());
+                () = wait_for_address_change(&mut self.inputs.host_ips) => {
+                    self.host_ips.clone_from(&self.inputs.host_ips.borrow());
                     let all = self.names.files();
                     let changes = all.map(|(path, names)| self.change(Arc::clone(path), names));
                     if let Err(error) = self.sink.publish(changes.collect(), self.has_all()).await {
@@ -139,7 +144,7 @@ impl TraefikTask {
         if self.sink.is_fresh() {
             info!(
                 plugin = PLUGIN,
-                directory = self.config.directory,
+                directory = &*self.config.directory.to_string_lossy(),
                 files = self.monitor.loaded_count(),
                 names = self.names.name_count(),
                 "Traefik's files loaded"
@@ -157,7 +162,7 @@ impl TraefikTask {
         self.monitor.has_read_all()
             && self.environment.has_read_all()
             && (!self.host_ips.is_empty()
-                || self.config.host_is_public
+                || !self.config.host.public.is_empty()
                 || self.names.name_count() == 0)
     }
 
@@ -218,7 +223,7 @@ impl TraefikTask {
     fn change(&self, path: Arc<str>, names: &[Name]) -> SourceChange {
         let host_ips = &self.host_ips;
         let mut rows = Vec::with_capacity(names.len() * host_ips.len());
-        if host_ips.is_empty() && self.config.host_is_public {
+        if host_ips.is_empty() && !self.config.host.public.is_empty() {
             rows.extend(names.iter().cloned().map(RecordRow::placeholder));
         }
         for name in names {
@@ -229,7 +234,7 @@ impl TraefikTask {
             }));
         }
         SourceChange {
-            layer: self.config.layer,
+            layer: self.inputs.layer,
             source: RecordSource::TraefikFile(path),
             rows,
         }
@@ -244,12 +249,12 @@ async fn wait_for_address_change(host_ips: &mut watch::Receiver<Vec<IpAddr>>) {
 }
 
 /// Describes the directory to monitor for a directive.
-fn directory(config: &TraefikConfig) -> MonitorConfig {
+fn directory(config: &TraefikExternals) -> MonitorConfig {
     MonitorConfig {
         plugin: PLUGIN,
         kind: "Traefik file",
         missing: "directory does not exist yet",
-        paths: vec![config.directory.clone()],
+        paths: vec![config.directory.to_string_lossy().into_owned()],
         optional: &["/etc/traefik/external-enabled"],
         selection: FileSelection {
             extensions: &EXTENSIONS,
@@ -266,11 +271,11 @@ fn directory(config: &TraefikConfig) -> MonitorConfig {
 }
 
 /// Describes the env files to monitor for a directive.
-fn env_files(config: &TraefikConfig) -> MonitorConfig {
+fn env_files(config: &TraefikExternals) -> MonitorConfig {
     MonitorConfig {
         kind: "environment file",
         missing: "environment file does not exist yet",
-        paths: config.env_files.clone(),
+        paths: path_texts(&config.env_files),
         selection: FileSelection {
             extensions: &[],
             excluded: &[],

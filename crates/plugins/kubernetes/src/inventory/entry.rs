@@ -9,7 +9,7 @@ use portolan_table::Precedence;
 use portolan_table::RecordRow;
 use tokio::time::Instant;
 
-use crate::config::KubernetesConfig;
+use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::object::KubeObject;
 use crate::object::ObjectKey;
@@ -81,12 +81,7 @@ impl InventoryEntry {
 
     /// Updates the entry with a new version of the object, holding its old addresses if it has lost
     /// them.
-    pub(super) fn replace(
-        &mut self,
-        listed: Arc<KubeObject>,
-        config: &KubernetesConfig,
-        now: Instant,
-    ) {
+    pub(super) fn replace(&mut self, listed: Arc<KubeObject>, config: &K8sGateway, now: Instant) {
         self.lingers = None;
         if self.is_same_version(&listed) && self.object.is_some() {
             return;
@@ -113,7 +108,7 @@ impl InventoryEntry {
 
     /// Starts the linger period of an object that is not in the list. Endpoint slices do not
     /// linger.
-    pub(super) fn delete(&mut self, config: &KubernetesConfig, now: Instant) {
+    pub(super) fn delete(&mut self, config: &K8sGateway, now: Instant) {
         if self.object.is_some() && self.lingers.is_none() {
             self.lingers = Some(match self.key().kind {
                 ResourceKind::EndpointSlice => now,
@@ -202,7 +197,7 @@ impl InventoryEntry {
     /// address are left unchanged.
     pub(crate) fn desired_records(
         &self,
-        config: &KubernetesConfig,
+        config: &K8sGateway,
         has_grace: bool,
     ) -> Vec<DesiredRecord> {
         if self.outcome.is_withheld {
@@ -239,11 +234,7 @@ impl InventoryEntry {
     }
 
     /// Returns the reason why the object provides no answer for `name`, if it mentions that name.
-    pub(crate) fn omission_for(
-        &self,
-        name: &Name,
-        config: &KubernetesConfig,
-    ) -> Option<ObjectOmission> {
+    pub(crate) fn omission_for(&self, name: &Name, config: &K8sGateway) -> Option<ObjectOmission> {
         if self.hidden.contains(name) {
             return Some(ObjectOmission::new(
                 OmissionReason::Hidden,
@@ -294,7 +285,7 @@ impl InventoryEntry {
 
     /// Explains why a cluster-internal Service lacks the name `NAME.NAMESPACE.ZONE`. Most Services
     /// are internal, so this is computed on demand instead of stored.
-    fn unexposed(&self, name: &Name, config: &KubernetesConfig) -> Option<ObjectOmission> {
+    fn unexposed(&self, name: &Name, config: &K8sGateway) -> Option<ObjectOmission> {
         let object = self.object.as_ref()?;
         let ObjectSpec::Service(service) = &object.spec else {
             return None;

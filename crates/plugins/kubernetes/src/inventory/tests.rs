@@ -160,13 +160,13 @@ const KINDS: [ResourceKind; 8] = [
 
 impl InventoryFixture {
     fn new(publish_only: bool) -> Self {
-        let config = KubernetesConfig {
+        let config = K8sGateway {
             zones: vec!["example.org".parse().unwrap()],
             resources: Some(KINDS[..6].to_vec()),
             address_hold: Duration::from_mins(10),
             linger: Duration::from_secs(5),
             publish_only,
-            ..KubernetesConfig::default()
+            ..K8sGateway::default()
         };
         let now = Instant::now();
         Self {

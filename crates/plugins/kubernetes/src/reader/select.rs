@@ -2,7 +2,7 @@
 
 use portolan_text::LabelSelector;
 
-use crate::config::KubernetesConfig;
+use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::object::KubeObject;
 
@@ -10,10 +10,7 @@ use crate::object::KubeObject;
 pub(super) const REMEDY: &str = "Change the object, or the filters of k8s_gateway.";
 
 /// Returns the reason why an object is excluded, or `None` if it is selected.
-pub(super) fn exclusion_reason(
-    object: &KubeObject,
-    config: &KubernetesConfig,
-) -> Option<&'static str> {
+pub(super) fn exclusion_reason(object: &KubeObject, config: &K8sGateway) -> Option<&'static str> {
     let KubeObject {
         labels,
         annotations,
@@ -55,7 +52,7 @@ pub(super) fn exclusion_reason(
 /// selected.
 pub(super) fn gateway_exclusion_reason(
     gateway: &KubeObject,
-    config: &KubernetesConfig,
+    config: &K8sGateway,
 ) -> Option<&'static str> {
     let key = &gateway.key;
     let is_it = |text: &String| {

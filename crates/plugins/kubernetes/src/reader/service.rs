@@ -63,7 +63,7 @@ impl<'a> ObjectReader<'a> {
     pub(super) fn name_server(&mut self) {
         if let ObjectSpec::Service(service) = &self.object.spec
             && !self.config.publish_only
-            && self.config.servers.contains(&relative_name(self.object))
+            && self.config.is_server(&relative_name(self.object))
         {
             let names = self.below(&relative_name(self.object), &self.config.zones);
             self.add_with_targets(&names, &[], addresses(self.object, service));

@@ -8,7 +8,7 @@ use tracing::debug;
 use tracing::warn;
 
 use super::KubernetesTask;
-use crate::config::PLUGIN;
+use crate::directive::PLUGIN;
 use crate::handle::KubernetesHandle;
 use crate::handle::KubernetesSourceError;
 use crate::inventory::InventoryEntry;

@@ -11,7 +11,7 @@ use tracing::info;
 use tracing::warn;
 
 use crate::api::ApiServerClient;
-use crate::config::PLUGIN;
+use crate::directive::PLUGIN;
 use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
 use crate::problems;

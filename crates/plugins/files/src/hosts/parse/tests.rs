@@ -1,7 +1,6 @@
 use std::time::Duration;
 
 use portolan_proto::NameError;
-use portolan_table::LayerId;
 
 use super::*;
 
@@ -152,7 +151,7 @@ fn a_loopback_name_is_served_and_reported() {
     let debian = "127.0.0.1 localhost\n127.0.1.1 a.example.org a\n::1 localhost\n";
     let parsed = parse_file(
         debian.as_bytes(),
-        &HostsParseOptions::new(&HostsConfig::new(LayerId(0))),
+        &HostsParseOptions::new(&Hosts::default()),
     );
     assert_eq!(parsed.loopback_line, Some(2));
     assert_eq!(parsed.rows.len(), 8);
@@ -244,10 +243,13 @@ fn a_repeated_row_keeps_its_first_position() {
 
 #[test]
 fn without_zones_every_name_is_kept() {
-    let options = HostsParseOptions::new(&HostsConfig::new(LayerId(0)));
+    let options = HostsParseOptions::new(&Hosts::default());
     let parsed = parse_file(b"192.0.2.1 a b.example.com", &options);
     assert_eq!(parsed.rows.len(), 4);
-    assert_eq!(parsed.rows.first().unwrap().ttl, crate::hosts::DEFAULT_TTL);
+    assert_eq!(
+        parsed.rows.first().unwrap().ttl,
+        crate::hosts::directive::DEFAULT_TTL
+    );
 }
 
 #[test]
@@ -268,18 +270,18 @@ fn options() -> HostsParseOptions {
 }
 
 fn no_reverse() -> HostsParseOptions {
-    HostsParseOptions::new(&HostsConfig {
+    HostsParseOptions::new(&Hosts {
         reverse: false,
         ..config()
     })
 }
 
-fn config() -> HostsConfig {
-    HostsConfig {
+fn config() -> Hosts {
+    Hosts {
         zones: vec!["example.org".parse().unwrap()],
         ttl: 60,
         reload: Some(Duration::from_secs(1)),
-        ..HostsConfig::new(LayerId(0))
+        ..Hosts::default()
     }
 }
 

@@ -2,13 +2,13 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
-use portolan_table::LayerId;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
 
 use super::*;
 use crate::fixture;
 use crate::fixture::BATCH_TIMEOUT;
 use crate::fixture::RunningTask;
-use crate::hosts::InlineLine;
 
 type HostsFixture = fixture::FilesFixture<HostsMetrics>;
 
@@ -18,10 +18,10 @@ async fn all_files_and_lines_come_in_the_first_batch() {
     fixture.write("a", "192.0.2.1 a.example.org\n");
     fixture.write("b", "192.0.2.2 b.example.org\n");
     let mut config = fixture.config(&["a", "b", "none"]);
-    config.inline = vec![InlineLine {
-        text: "192.0.2.3 c.example.org".to_owned(),
-        position: "Corefile:3".to_owned(),
-    }];
+    config.inline = vec![Located::new(
+        "192.0.2.3 c.example.org".to_owned(),
+        &SourcePosition::start_of("Corefile"),
+    )];
     let mut hosts = fixture.start(config);
     let batch = hosts.batch().await.expect("the first batch");
     assert_eq!(batch.changes.len(), 3);
@@ -323,17 +323,24 @@ impl HostsFixture {
 
     /// Returns a configuration that polls only once a minute, so that tests depend on
     /// notifications.
-    fn config(&self, paths: &[&str]) -> HostsConfig {
-        HostsConfig {
-            paths: paths.iter().map(|tail| self.text(tail)).collect(),
+    fn config(&self, paths: &[&str]) -> Hosts {
+        Hosts {
+            files: paths.iter().map(|tail| self.path(tail)).collect(),
             reload: Some(Duration::from_secs(60)),
-            ..HostsConfig::new(LayerId(1))
+            ..Hosts::default()
         }
     }
 
-    fn start(&self, config: HostsConfig) -> RunningTask {
+    fn start(&self, config: Hosts) -> RunningTask {
         self.spawn("", |changes, tracker, cancel| {
-            HostsTask::spawn(config, changes, self.families.clone(), tracker, cancel)
+            HostsTask::spawn(
+                config.into(),
+                LayerId(1),
+                changes,
+                self.families.clone(),
+                tracker,
+                cancel,
+            )
         })
     }
 

@@ -69,10 +69,13 @@ async fn names_follow_the_address_of_the_host() {
     let mut fixture = TraefikFixture::new();
     fixture.write("d/a.yml", &rule("a"));
     let (host, host_ips) = watch::channel(Vec::new());
-    let mut traefik = fixture.start(TraefikConfig {
-        host_ips,
-        ..fixture.config()
-    });
+    let mut traefik = fixture.start_with(
+        fixture.config(),
+        TraefikInputs {
+            host_ips,
+            ..inputs()
+        },
+    );
     traefik.first().await;
     for address in ["192.0.2.8", "2001:db8::8"] {
         let address: IpAddr = address.parse().unwrap();
@@ -89,10 +92,13 @@ async fn names_are_incomplete_until_the_host_has_an_address() {
     let mut fixture = TraefikFixture::new();
     fixture.write("d/a.yml", &rule("a"));
     let (host, host_ips) = watch::channel(Vec::new());
-    let mut traefik = fixture.start(TraefikConfig {
-        host_ips,
-        ..fixture.config()
-    });
+    let mut traefik = fixture.start_with(
+        fixture.config(),
+        TraefikInputs {
+            host_ips,
+            ..inputs()
+        },
+    );
     traefik.first().await;
     assert!(!*traefik.handle.complete.borrow());
     host.send_replace(vec![[192, 0, 2, 8].into()]);
@@ -104,10 +110,14 @@ async fn names_are_incomplete_until_the_host_has_an_address() {
 async fn a_directory_without_names_is_complete_without_an_address() {
     let mut fixture = TraefikFixture::new();
     fixture.write("d/.keep", "");
-    let mut traefik = fixture.start(TraefikConfig {
-        host_ips: watch::channel(Vec::new()).1,
-        ..fixture.config()
-    });
+    let host_ips = watch::channel(Vec::new()).1;
+    let mut traefik = fixture.start_with(
+        fixture.config(),
+        TraefikInputs {
+            host_ips,
+            ..inputs()
+        },
+    );
     traefik.first().await;
     assert!(*traefik.handle.complete.borrow());
 }
@@ -116,8 +126,8 @@ async fn a_directory_without_names_is_complete_without_an_address() {
 async fn names_are_incomplete_until_the_variables_are_read() {
     let mut fixture = TraefikFixture::new();
     fixture.write("d/a.yml", &rule("a"));
-    let mut traefik = fixture.start(TraefikConfig {
-        env_files: vec![fixture.text("env")],
+    let mut traefik = fixture.start(TraefikExternals {
+        env_files: vec![fixture.path("env")],
         ..fixture.config()
     });
     traefik.first().await;
@@ -237,9 +247,15 @@ async fn variables_come_from_the_process_and_from_a_file() {
     fixture.write("d/a.yml", &templated(&["OWN", "BOTH", "FILE"]));
     fixture.write("env", "FILE=file\nBOTH=file\nUNSET=file\n");
     let mut config = fixture.config();
-    config.env_files = vec![fixture.text("env")];
-    config.variables = variables(&[("OWN", "own"), ("BOTH", "own"), ("FILE", "")]);
-    let mut traefik = fixture.start(config);
+    config.env_files = vec![fixture.path("env")];
+    let variables = variables(&[("OWN", "own"), ("BOTH", "own"), ("FILE", "")]);
+    let mut traefik = fixture.start_with(
+        config,
+        TraefikInputs {
+            variables,
+            ..inputs()
+        },
+    );
     assert_eq!(
         traefik.first().await,
         [("a.yml", "own.example. file.example.")]
@@ -255,7 +271,7 @@ async fn env_files_are_merged_and_later_ones_override() {
     fixture.write("e/.env", "D=d-$C\n");
     fixture.write("e/env.bak", "D=no\n");
     let mut config = fixture.config();
-    config.env_files = ["2", "1", "e/.env*"].map(|tail| fixture.text(tail)).into();
+    config.env_files = ["2", "1", "e/.env*"].map(|tail| fixture.path(tail)).into();
     let mut traefik = fixture.start(config);
     assert_eq!(
         traefik.first().await,
@@ -288,7 +304,7 @@ async fn a_change_of_an_env_file_is_seen_within_a_second() {
     fixture.write("d/a.yml", &templated(&["A"]));
     fixture.write("d/b.yml", &rule("b"));
     let mut config = fixture.config();
-    config.env_files = vec![fixture.text("env")];
+    config.env_files = vec![fixture.path("env")];
     let mut traefik = fixture.start(config);
     assert_eq!(traefik.first().await, [("b.yml", "b.example.")]);
     assert_eq!(fixture.value("portolan_traefik_externals_bad_routers"), 1.0);
@@ -355,17 +371,28 @@ impl TraefikFixture {
 
     /// Returns a configuration that polls only once a minute, so that tests depend on
     /// notifications.
-    fn config(&self) -> TraefikConfig {
-        let addresses = vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
-        TraefikConfig {
+    fn config(&self) -> TraefikExternals {
+        TraefikExternals {
             reload: Duration::from_secs(60),
-            ..TraefikConfig::new(LayerId(1), self.text("d"), addresses)
+            directory: self.path("d"),
+            ..TraefikExternals::default()
         }
     }
 
-    fn start(&self, config: TraefikConfig) -> RunningTask {
+    fn start(&self, config: TraefikExternals) -> RunningTask {
+        self.start_with(config, inputs())
+    }
+
+    fn start_with(&self, config: TraefikExternals, inputs: TraefikInputs) -> RunningTask {
         self.spawn("d", |changes, tracker, cancel| {
-            TraefikTask::spawn(config, changes, self.families.clone(), tracker, cancel)
+            TraefikTask::spawn(
+                config.into(),
+                inputs,
+                changes,
+                self.families.clone(),
+                tracker,
+                cancel,
+            )
         })
     }
 
@@ -375,6 +402,16 @@ impl TraefikFixture {
         let family = families.iter().find(|family| family.name() == name);
         let metric = family.unwrap().get_metric().first().unwrap();
         metric.get_gauge().get_value() + metric.get_counter().get_value()
+    }
+}
+
+/// Returns inputs with two fixed addresses and no variables.
+fn inputs() -> TraefikInputs {
+    let addresses = vec!["192.0.2.1".parse().unwrap(), "2001:db8::1".parse().unwrap()];
+    TraefikInputs {
+        layer: LayerId(1),
+        variables: Arc::default(),
+        host_ips: watch::channel(addresses).1,
     }
 }
 

@@ -1,0 +1,27 @@
+//! The clusters that this process is currently a member of.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+
+use crate::cluster::ClusterHandle;
+use crate::member::MemberStatus;
+
+/// A shared view of the running clusters, read by the console and the admin endpoints.
+#[derive(Clone, Debug, Default)]
+pub struct ActiveClusters(Arc<ArcSwap<Vec<Arc<ClusterHandle>>>>);
+
+impl ActiveClusters {
+    /// Replaces the set of active clusters.
+    pub fn replace(&self, running: &[impl AsRef<Arc<ClusterHandle>>]) {
+        let clusters = running.iter().map(|running| Arc::clone(running.as_ref()));
+        self.0.store(Arc::new(clusters.collect()));
+    }
+
+    /// Returns the members of all active clusters.
+    pub fn members(&self) -> Vec<MemberStatus> {
+        let clusters = self.0.load();
+        let members = clusters.iter().map(|cluster| cluster.members());
+        members.flat_map(|members| members.to_vec()).collect()
+    }
+}

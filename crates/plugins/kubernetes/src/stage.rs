@@ -1,0 +1,149 @@
+//! The effect of `k8s_gateway` on unknown names: they get SERVFAIL until the Kubernetes objects are
+//! listed, and the names of its name servers never fall through.
+
+use std::fmt;
+use std::sync::Arc;
+
+use portolan_proto::DecodedReply;
+use portolan_proto::Ede;
+use portolan_proto::Name;
+use portolan_proto::Qname;
+use portolan_proto::Rcode;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_server::DnsRequest;
+use portolan_server::Stage;
+use portolan_server::StageResult;
+use portolan_server::StartupProgress;
+use portolan_table::LayerId;
+use portolan_table::LayerLookup;
+use portolan_table::RecordTable;
+
+use crate::directive::PLUGIN;
+use crate::handle::KubernetesHandle;
+
+/// A stage that wraps a block's zone stage to apply the `k8s_gateway` rules for unknown names.
+pub struct GatewayStage {
+    /// The sources of the `k8s_gateway` directives.
+    sources: Vec<Arc<KubernetesHandle>>,
+    /// The name servers of the directives' zones.
+    servers: Vec<Name>,
+    /// The loading progress of the block's sources.
+    startup: StartupProgress,
+    table: Arc<RecordTable>,
+    /// The layers of the block.
+    layers: Vec<LayerId>,
+    /// The wrapped zone stage, if the block has zones.
+    zones: Option<Arc<dyn Stage>>,
+}
+
+impl GatewayStage {
+    /// Creates the stage for a block that searches `layers` of the table. `sources` are those of
+    /// its `k8s_gateway` directives that answer queries.
+    pub fn new(
+        sources: Vec<Arc<KubernetesHandle>>,
+        startup: StartupProgress,
+        table: Arc<RecordTable>,
+        layers: Vec<LayerId>,
+    ) -> Self {
+        let mut servers = Vec::new();
+        for directive in sources.iter().map(|source| source.config()) {
+            for zone in &directive.zones {
+                servers.extend(directive.servers_of(zone));
+            }
+        }
+        Self {
+            sources,
+            servers,
+            startup,
+            table,
+            layers,
+            zones: None,
+        }
+    }
+
+    /// Wraps the zone stage, or returns it unchanged if the block has no answering `k8s_gateway`.
+    pub fn wrap(self, zones: Option<Arc<dyn Stage>>) -> Vec<Arc<dyn Stage>> {
+        match self.sources.is_empty() {
+            true => zones.into_iter().collect(),
+            false => vec![Arc::new(Self { zones, ..self })],
+        }
+    }
+
+    /// Returns whether `result` denies or passes on the query, and no local layer contains the
+    /// name.
+    fn is_unknown_name(&self, qname: &Qname, qtype: Rtype, result: &StageResult) -> bool {
+        // While the block waits for its sources, it holds such queries back itself.
+        let is_denied = match result {
+            StageResult::Next | StageResult::Denied(_) => !self.startup.is_waiting(),
+            StageResult::Reply(reply, _) if reply.rcode == Rcode::NXDOMAIN => {
+                !self.startup.is_waiting()
+            }
+            // A zone's apex exists before its addresses are known.
+            StageResult::Reply(reply, _) => {
+                matches!(qtype, Rtype::A | Rtype::AAAA)
+                    && reply.records.iter().any(|it| {
+                        it.section == Section::Authority
+                            && it.rtype == Rtype::SOA
+                            && it.owner.as_wire() == qname.as_wire()
+                    })
+            }
+            _ => false,
+        };
+        let snapshot = self.table.load();
+        is_denied
+            && self.layers.iter().all(|layer| {
+                let found = snapshot.lookup(*layer, qname.as_wire(), qtype);
+                matches!(found, LayerLookup::Unknown | LayerLookup::EmptyNonTerminal)
+            })
+    }
+}
+
+impl Stage for GatewayStage {
+    fn plugin(&self) -> &'static str {
+        self.zones.as_ref().map_or(PLUGIN, |zones| zones.plugin())
+    }
+
+    fn rotates_addresses(&self) -> bool {
+        true
+    }
+
+    fn denies_compactly(&self, qname: &Qname) -> bool {
+        self.zones.iter().any(|zones| zones.denies_compactly(qname))
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+        let (qname, qtype) = (&request.query.qname, request.query.qtype);
+        // Read this before the zones, which already contain the names by the time it turns false.
+        let is_awaited = self.sources.iter().any(|source| source.awaits(qname));
+        match self
+            .zones
+            .as_ref()
+            .map_or(StageResult::Next, |zones| zones.answer(request))
+        {
+            result if is_awaited && self.is_unknown_name(qname, qtype, &result) => {
+                let reply = DecodedReply {
+                    rcode: Rcode::SERVFAIL,
+                    ..DecodedReply::default()
+                };
+                let why = "Kubernetes has not listed its objects yet";
+                StageResult::Reply(reply, Some((Ede::NOT_READY, why.to_owned())))
+            }
+            StageResult::Denied(reply)
+                if self
+                    .servers
+                    .iter()
+                    .any(|it| it.as_wire() == qname.as_wire()) =>
+            {
+                StageResult::Reply(reply, None)
+            }
+            result => result,
+        }
+    }
+}
+
+impl fmt::Debug for GatewayStage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("GatewayStage").field(&self.zones).finish()
+    }
+}
