@@ -1,0 +1,285 @@
+//! The `acl` directive: access control by zone, query type and client network.
+
+mod metrics;
+mod setup;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use portolan_corefile::position::Located;
+use portolan_corefile::zone::list;
+use portolan_proto::Ede;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_proto::Rtype;
+use portolan_server::DnsRequest;
+use portolan_server::FilterVerdict;
+use portolan_server::QueryFilter;
+
+use self::metrics::AclFamilies;
+pub(crate) use self::setup::FORM;
+pub(crate) use self::setup::setup;
+use crate::install::CounterRegistry;
+use crate::install::Handlers;
+use crate::install::InstallContext;
+
+/// An `acl` directive: the access policies for queries within some zones.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AclRule {
+    /// The zones that the policies apply to.
+    pub zones: Vec<Name>,
+    /// The policies, in order. The first one that matches a query decides.
+    pub policies: Vec<AclPolicy>,
+}
+
+/// One line of an `acl` directive: an action for queries of some types from some networks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AclPolicy {
+    /// The action for matching queries.
+    pub action: AclAction,
+    /// The query types to match. Empty matches all.
+    pub types: Vec<Rtype>,
+    /// The client networks to match. Empty matches all.
+    pub networks: Vec<IpNet>,
+}
+
+/// The action that an ACL policy takes on a matching query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AclAction {
+    /// Lets the query pass, skipping later rules.
+    Allow,
+    /// Answers with REFUSED.
+    Block,
+    /// Answers with no records.
+    Filter,
+    /// Sends no response.
+    Drop,
+}
+
+pub(crate) fn note(rule: &AclRule) -> String {
+    format!("may refuse queries for names within {}", list(&rule.zones))
+}
+
+pub(crate) fn install(
+    rules: &[Located<AclRule>],
+    context: &InstallContext<'_>,
+    handlers: &mut Handlers,
+) -> anyhow::Result<()> {
+    let rules: Arc<[AclRule]> = rules.iter().map(|rule| rule.value.clone()).collect();
+    let families = AclFamilies::new(context.counters)?;
+    let view = context.view.to_owned();
+    handlers.add_listener_query_filter(move |server| {
+        Arc::new(AclFilter {
+            rules: Arc::clone(&rules),
+            families: families.clone(),
+            server: server.to_owned(),
+            view: view.clone(),
+        })
+    });
+    Ok(())
+}
+
+/// The `acl` rules of a server block, with the metrics of one of its listeners.
+#[derive(Debug)]
+struct AclFilter {
+    /// The rules, in configuration order.
+    rules: Arc<[AclRule]>,
+    families: AclFamilies,
+    /// The value of the `server` metric label.
+    server: String,
+    /// The value of the `view` metric label; empty if the block has no view.
+    view: String,
+}
+
+impl AclFilter {
+    /// Returns the action for a query and the zone of the matching rule. A query that no rule
+    /// matches is allowed.
+    fn decide(&self, request: &DnsRequest<'_>) -> (AclAction, Option<&Name>) {
+        let client = request.client.ip().to_canonical();
+        let qname = &request.query.qname;
+        for rule in &*self.rules {
+            let within = rule.zones.iter().filter(|zone| qname.is_within(zone));
+            let Some(zone) = within.max_by_key(|zone| zone.label_count()) else {
+                continue;
+            };
+            let is_match = |policy: &&AclPolicy| policy.matches(request.query.qtype, client);
+            if let Some(policy) = rule.policies.iter().find(is_match) {
+                return (policy.action, Some(zone));
+            }
+        }
+        (AclAction::Allow, None)
+    }
+}
+
+impl QueryFilter for AclFilter {
+    fn plugin(&self) -> &'static str {
+        "acl"
+    }
+
+    fn controls_access(&self) -> bool {
+        true
+    }
+
+    fn permits(&self, request: &DnsRequest<'_>) -> bool {
+        self.decide(request).0 == AclAction::Allow
+    }
+
+    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+        let (action, zone) = self.decide(request);
+        let (family, verdict) = match action {
+            AclAction::Allow => {
+                self.families
+                    .allowed
+                    .with_label_values(&[&self.server, &self.view])
+                    .inc();
+                return FilterVerdict::Pass;
+            }
+            AclAction::Block => {
+                let (rcode, ede) = (Rcode::REFUSED, Ede::BLOCKED);
+                (&self.families.blocked, FilterVerdict::Deny { rcode, ede })
+            }
+            AclAction::Filter => {
+                let (rcode, ede) = (Rcode::NOERROR, Ede::FILTERED);
+                (&self.families.filtered, FilterVerdict::Deny { rcode, ede })
+            }
+            AclAction::Drop => (&self.families.dropped, FilterVerdict::Drop),
+        };
+        let zone = zone.map(ToString::to_string).unwrap_or_default();
+        family
+            .with_label_values(&[&self.server, &zone, &self.view])
+            .inc();
+        verdict
+    }
+
+    fn without_metrics(&self) -> Option<Arc<dyn QueryFilter>> {
+        let families = AclFamilies::new(&CounterRegistry::default());
+        Some(Arc::new(Self {
+            rules: Arc::clone(&self.rules),
+            families: families.expect("a new registry has no families"),
+            server: self.server.clone(),
+            view: self.view.clone(),
+        }))
+    }
+}
+
+/// Returns whether the rules of a block deny a client something because of its address.
+///
+/// A rule that treats all clients alike, such as `filter type AAAA`, is ignored.
+pub fn restricts(rules: &[Located<AclRule>], client: IpAddr) -> bool {
+    let policies = || rules.iter().flat_map(|rule| &rule.policies);
+    if policies().all(|policy| policy.networks.is_empty()) {
+        return false;
+    }
+    // Type 0 is reserved, and stands for all types that no rule names.
+    let named = policies().flat_map(|policy| policy.types.iter().copied());
+    let types: Vec<Rtype> = named.chain([Rtype(0)]).collect();
+    let is_denied = |zone: &Name, qtype: Rtype| {
+        let covers = |rule: &&Located<AclRule>| rule.zones.iter().any(|it| zone.is_within(it));
+        let policies = rules.iter().filter(covers).flat_map(|rule| &rule.policies);
+        let mut are_others_allowed = false;
+        for policy in policies.filter(|it| it.types.is_empty() || it.types.contains(&qtype)) {
+            let allows = policy.action == AclAction::Allow;
+            if policy.matches(qtype, client.to_canonical()) {
+                return !allows && (are_others_allowed || !policy.networks.is_empty());
+            }
+            are_others_allowed |= allows;
+        }
+        false
+    };
+    let mut zones = rules.iter().flat_map(|rule| &rule.zones);
+    zones.any(|zone| types.iter().any(|qtype| is_denied(zone, *qtype)))
+}
+
+impl AclPolicy {
+    fn matches(&self, qtype: Rtype, client: IpAddr) -> bool {
+        let has_type = self.types.is_empty() || self.types.contains(&qtype);
+        has_type
+            && (self.networks.is_empty() || self.networks.iter().any(|net| net.contains(&client)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::Query;
+    use prometheus::Registry;
+
+    use super::*;
+    use crate::testing::name;
+    use crate::testing::query;
+    use crate::testing::request;
+
+    fn policy(action: AclAction, types: &[Rtype], networks: &[&str]) -> AclPolicy {
+        AclPolicy {
+            action,
+            types: types.to_vec(),
+            networks: networks.iter().map(|net| net.parse().unwrap()).collect(),
+        }
+    }
+
+    /// Returns the action for a query from `client`, and checks that only the query filter, not
+    /// `decide`, updates metrics.
+    fn decide(rules: &[AclRule], qname: &str, qtype: Rtype, client: &str) -> AclAction {
+        let registry = Registry::new();
+        let acl = AclFilter {
+            rules: rules.into(),
+            families: AclFamilies::new(&CounterRegistry::new(&registry)).unwrap(),
+            server: "dns://:53".to_owned(),
+            view: String::new(),
+        };
+        let octets = query(qname, qtype);
+        let query = Query::read(&octets).unwrap();
+        let request = DnsRequest {
+            client: (client.parse::<IpAddr>().unwrap(), 4000).into(),
+            ..request(&query)
+        };
+        let (action, _) = acl.decide(&request);
+        let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));
+        assert!(!counted);
+        acl.check(&request);
+        let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));
+        assert!(counted);
+        action
+    }
+
+    #[test]
+    fn the_first_matching_policy_decides() {
+        use AclAction::Allow;
+        use AclAction::Block;
+        use AclAction::Drop;
+        use AclAction::Filter;
+        let rules = [
+            AclRule {
+                zones: vec![name("home.test")],
+                policies: vec![
+                    policy(Allow, &[], &["192.168.1.0/24", "fd00::/8"]),
+                    policy(Filter, &[Rtype::AAAA], &[]),
+                ],
+            },
+            AclRule {
+                zones: vec![Name::root()],
+                policies: vec![
+                    policy(Drop, &[Rtype::ANY], &[]),
+                    policy(Block, &[], &["192.0.2.0/24", "::ffff:0:0/96"]),
+                ],
+            },
+        ];
+        for (qname, qtype, client, expected) in [
+            ("x.home.test", Rtype::AAAA, "192.168.1.7", Allow),
+            ("x.home.test", Rtype::ANY, "fd00::7", Allow),
+            ("x.home.test", Rtype::AAAA, "192.168.2.7", Filter),
+            // No policy of the first rule matches these queries.
+            ("x.home.test", Rtype::A, "192.0.2.7", Block),
+            ("x.home.test", Rtype::A, "::ffff:192.0.2.7", Block),
+            ("x.test", Rtype::AAAA, "192.0.2.7", Block),
+            ("x.test", Rtype::ANY, "192.0.2.7", Drop),
+            ("x.test", Rtype::A, "192.168.1.7", Allow),
+        ] {
+            assert_eq!(
+                decide(&rules, qname, qtype, client),
+                expected,
+                "{qname} {qtype} {client}"
+            );
+        }
+    }
+}

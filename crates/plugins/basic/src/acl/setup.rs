@@ -1,0 +1,128 @@
+//! Parsing of the `acl` directive.
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::mnemonic;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::values::network;
+use portolan_corefile::words::ArgumentCursor;
+
+use super::AclAction;
+use super::AclPolicy;
+use super::AclRule;
+
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("acl [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[ArgumentForm::words("zones")])
+    .properties(&[
+        PropertyForm::line("allow [type TYPE...] [net RANGE...]"),
+        PropertyForm::line("block [type TYPE...] [net RANGE...]"),
+        PropertyForm::line("filter [type TYPE...] [net RANGE...]"),
+        PropertyForm::line("drop [type TYPE...] [net RANGE...]"),
+        PropertyForm::lines("", "rules"),
+    ]);
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<AclRule>> {
+    let mut rules = Vec::with_capacity(written.len());
+    for directive in written {
+        let mut words = ArgumentCursor::arguments(scope.plugin, directive);
+        let tokens = words.rest();
+        let zones = scope.zones_or_own(&words, tokens);
+        let mut policies = Vec::new();
+        scope.properties(directive, |words, _| {
+            policies.push(read_policy(words)?);
+            Ok(())
+        });
+        if let Some(zones) = scope.sink.ok_or_record(zones) {
+            let rule = AclRule { zones, policies };
+            rules.push(Located::new(rule, &directive.name.position));
+        }
+    }
+    rules
+}
+
+/// Parses `ACTION [type TYPE...] [net RANGE...]`.
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<AclPolicy, ConfigError> {
+    let Some(action) = AclAction::parse(&words.current().text) else {
+        let word = &words.current().text;
+        let message =
+            format!("unexpected token {word:?}; expect 'allow', 'block', 'filter' or 'drop'");
+        return Err(words.error(message));
+    };
+    let mut policy = AclPolicy {
+        action,
+        types: Vec::new(),
+        networks: Vec::new(),
+    };
+    while let Some(section) = words.peek() {
+        if AclAction::parse(&section.text).is_some() {
+            break;
+        }
+        match section.text.to_ascii_lowercase().as_str() {
+            "type" => {
+                for token in read_section(words)? {
+                    let found = mnemonic::record_type(&token.text).ok_or_else(|| {
+                        words.error_at(token, format!("invalid RR type {}", token.text))
+                    })?;
+                    policy.types.push(found);
+                }
+            }
+            "net" => {
+                for token in read_section(words)? {
+                    policy.networks.push(network(words, token)?);
+                }
+            }
+            _ => {
+                let word = &section.text;
+                let message = format!("unexpected token {word:?}; expect 'type' or 'net'");
+                return Err(words.error_at(section, message));
+            }
+        }
+    }
+    Ok(policy)
+}
+
+/// Consumes a `type` or `net` section and returns its values, or an empty list if one of them is
+/// `*`.
+fn read_section<'a>(words: &mut ArgumentCursor<'a>) -> Result<Vec<&'a Token>, ConfigError> {
+    let name = words.expect()?;
+    let ends = |token: &Token| {
+        let text = token.text.to_ascii_lowercase();
+        matches!(text.as_str(), "type" | "net") || AclAction::parse(&text).is_some()
+    };
+    let mut found = Vec::new();
+    while let Some(token) = words.peek().filter(|token| !ends(token)) {
+        found.push(token);
+        words.take();
+    }
+    if found.is_empty() {
+        let message = format!("no token specified in {:?} section", name.text);
+        return Err(words.error_at(name, message));
+    }
+    if found.iter().any(|token| token.text == "*") {
+        found.clear();
+    }
+    Ok(found)
+}
+
+impl AclAction {
+    /// Parses the name of an action, ignoring case.
+    fn parse(text: &str) -> Option<Self> {
+        Some(match text.to_ascii_lowercase().as_str() {
+            "allow" => Self::Allow,
+            "block" => Self::Block,
+            "filter" => Self::Filter,
+            "drop" => Self::Drop,
+            _ => return None,
+        })
+    }
+}

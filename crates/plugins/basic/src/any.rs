@@ -1,0 +1,82 @@
+//! The `any` directive: answers queries of type ANY with one small record.
+
+use std::sync::Arc;
+
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_proto::Class;
+use portolan_proto::DecodedReply;
+use portolan_proto::Flags;
+use portolan_proto::Rcode;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_server::DnsRequest;
+use portolan_server::Stage;
+use portolan_server::StageResult;
+
+use crate::install::Handlers;
+use crate::install::InstallContext;
+
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("any");
+
+pub(crate) fn note((): &()) -> String {
+    "answers queries of type ANY with one small record".to_owned()
+}
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<()>> {
+    for directive in written {
+        scope.warn_of_arguments(directive);
+        scope.ignore_properties(directive);
+    }
+    let first = written.first()?;
+    Some(Located::new((), &first.name.position))
+}
+
+pub(crate) fn install(
+    _: &Located<()>,
+    _: &InstallContext<'_>,
+    handlers: &mut Handlers,
+) -> anyhow::Result<()> {
+    handlers.early_stages.push(Arc::new(MinimalAnyStage));
+    Ok(())
+}
+
+/// A stage that answers every query of type ANY with one small HINFO record (RFC 8482 §4.2).
+#[derive(Clone, Copy, Debug)]
+struct MinimalAnyStage;
+
+impl Stage for MinimalAnyStage {
+    fn plugin(&self) -> &'static str {
+        "any"
+    }
+
+    fn allows_fast_path(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+        let query = request.query;
+        if query.qtype != Rtype::ANY || query.qclass != Class::IN {
+            return StageResult::Next;
+        }
+        let reply = DecodedReply {
+            rcode: Rcode::NOERROR,
+            flags: Flags::default(),
+            records: vec![ReplyRecord {
+                section: Section::Answer,
+                owner: query.qname.to_name(),
+                rtype: Rtype::HINFO,
+                class: Class::IN,
+                ttl: 8482,
+                rdata: b"\x0dANY obsoleted\x0cSee RFC 8482".to_vec(),
+            }],
+        };
+        StageResult::Reply(reply, None)
+    }
+}

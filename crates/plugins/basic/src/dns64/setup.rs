@@ -1,0 +1,76 @@
+//! Parsing of the `dns64` directive.
+
+use std::net::Ipv6Addr;
+
+use ipnet::Ipv6Net;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
+
+use super::Dns64;
+
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("dns64 [PREFIX]")
+    .arguments(&[ArgumentForm::word("prefix")])
+    .properties(&[
+        PropertyForm::line("prefix PREFIX"),
+        PropertyForm::flag("translate_all"),
+        PropertyForm::flag("allow_ipv4"),
+    ]);
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<Dns64>> {
+    let directive = scope.last(written)?;
+    let mut dns64 = Dns64 {
+        prefix: well_known(),
+        translate_all: false,
+        allow_ipv4: false,
+    };
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
+    if let Some(token) = words.take() {
+        let prefix = prefix(&words, token).and_then(|prefix| words.end().map(|()| prefix));
+        dns64.prefix = scope.sink.ok_or_record(prefix).unwrap_or(dns64.prefix);
+    }
+    scope.properties(directive, |words, _| {
+        match words.current().text.as_str() {
+            "prefix" => {
+                let token = words.expect()?;
+                dns64.prefix = prefix(words, token)?;
+            }
+            "translate_all" => dns64.translate_all = true,
+            "allow_ipv4" => dns64.allow_ipv4 = true,
+            _ => return Err(words.unknown_property()),
+        }
+        Ok(())
+    });
+    Some(Located::new(dns64, &directive.name.position))
+}
+
+/// Parses and validates a DNS64 prefix.
+fn prefix(words: &ArgumentCursor<'_>, token: &Token) -> Result<Ipv6Net, ConfigError> {
+    let text = &token.text;
+    let prefix: Ipv6Net = text.parse().map_err(|_| {
+        let message = format!("invalid CIDR address: {text} (an IPv6 prefix, as 64:ff9b::/96)");
+        words.error_at(token, message)
+    })?;
+    // RFC 6052 §2.2 lists fewer lengths, but CoreDNS accepts any whole number of octets.
+    let length = prefix.prefix_len();
+    if !(32..=96).contains(&length) || !length.is_multiple_of(8) {
+        let message = format!("invalid prefix length {length} (32, 40, 48, 56, 64 or 96): {text}");
+        return Err(words.error_at(token, message));
+    }
+    Ok(prefix.trunc())
+}
+
+/// Returns the Well-Known Prefix `64:ff9b::/96` (RFC 6052 §2.1).
+fn well_known() -> Ipv6Net {
+    let address = Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0, 0);
+    Ipv6Net::new_assert(address, 96)
+}

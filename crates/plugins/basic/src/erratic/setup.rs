@@ -1,0 +1,69 @@
+//! Parsing of the `erratic` directive.
+
+use std::time::Duration;
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+
+use super::ErraticSettings;
+
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("erratic").properties(&[
+    PropertyForm::word("drop [AMOUNT]"),
+    PropertyForm::word("truncate [AMOUNT]"),
+    PropertyForm::words("delay [AMOUNT [DURATION]]"),
+]);
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ErraticSettings>> {
+    let directive = scope.last(written)?;
+    scope.warn_of_arguments(directive);
+    let mut erratic = ErraticSettings {
+        drop: 0,
+        truncate: 0,
+        delay: 0,
+        duration: Duration::from_millis(100),
+    };
+    let mut drop = None;
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "drop" => drop = Some(amount(words)?),
+            "truncate" => erratic.truncate = amount(words)?,
+            "delay" => {
+                erratic.delay = amount(words)?;
+                if let Some(token) = words.take() {
+                    let duration = scope.duration_or_zero(words, token)?;
+                    if duration > MAX_DELAY {
+                        scope.warn_at(token, format!("the delay is limited to {MAX_DELAY:?}"));
+                    }
+                    erratic.duration = duration.min(MAX_DELAY);
+                }
+            }
+            _ => return Err(words.unknown_property()),
+        }
+        words.end()
+    });
+    let is_something_else = erratic.truncate > 0 || erratic.delay > 0;
+    erratic.drop = drop.unwrap_or(if is_something_else { 0 } else { DEFAULT_AMOUNT });
+    Some(Located::new(erratic, &directive.name.position))
+}
+
+/// Parses `[AMOUNT]`.
+fn amount(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
+    if words.remaining() == 0 {
+        return Ok(DEFAULT_AMOUNT);
+    }
+    words.count("an amount")
+}
+
+/// The default amount, which affects every other query.
+const DEFAULT_AMOUNT: u32 = 2;
+
+/// The maximum delay. No client waits longer, and delayed responses hold resources.
+const MAX_DELAY: Duration = Duration::from_secs(60);

@@ -1,0 +1,65 @@
+//! Parsing of the `header` directive.
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_proto::Flags;
+
+use super::HeaderBits;
+use super::HeaderChanges;
+
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("header").properties(&[
+    PropertyForm::choice("query set|clear aa|ra|rd..."),
+    PropertyForm::choice("response set|clear aa|ra|rd..."),
+]);
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<HeaderChanges>> {
+    let first = written.first()?;
+    let mut header = HeaderChanges::default();
+    for directive in written {
+        scope.warn_of_arguments(directive);
+        scope.properties(directive, |words, _| {
+            let bits = match words.current().text.as_str() {
+                "query" => &mut header.query,
+                "response" => &mut header.response,
+                _ => return Err(words.unknown_property()),
+            };
+            read_bits(words, bits)
+        });
+    }
+    Some(Located::new(header, &first.name.position))
+}
+
+/// Parses `set|clear FLAG...`. If two lines name the same flag, the later one wins.
+fn read_bits(words: &mut ArgumentCursor<'_>, bits: &mut HeaderBits) -> Result<(), ConfigError> {
+    let action = words.expect()?;
+    for token in words.expect_rest()? {
+        let bit = match token.text.to_ascii_lowercase().as_str() {
+            "aa" => Flags::AUTHORITATIVE,
+            "ra" => Flags::RECURSION_AVAILABLE,
+            "rd" => Flags::RECURSION_DESIRED,
+            other => {
+                let message = format!("unknown header flag '{other}' (valid: aa, ra, rd)");
+                return Err(words.error_at(token, message));
+            }
+        };
+        let (on, off) = match action.text.as_str() {
+            "set" => (&mut bits.set, &mut bits.clear),
+            "clear" => (&mut bits.clear, &mut bits.set),
+            other => {
+                let message = format!("unknown action '{other}' (valid: set, clear)");
+                return Err(words.error_at(action, message));
+            }
+        };
+        *on |= bit;
+        *off &= !bit;
+    }
+    Ok(())
+}

@@ -1,0 +1,259 @@
+//! The `local` directive: answers for `localhost` and for reverse zones that are never forwarded.
+
+mod setup;
+
+use std::net::Ipv4Addr;
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+
+use portolan_corefile::position::Located;
+use portolan_proto::Class;
+use portolan_proto::DecodedReply;
+use portolan_proto::Flags;
+use portolan_proto::Name;
+use portolan_proto::Qname;
+use portolan_proto::Rcode;
+use portolan_proto::Rdata;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_server::DnsRequest;
+use portolan_server::Stage;
+use portolan_server::StageResult;
+
+pub(crate) use self::setup::FORM;
+pub(crate) use self::setup::setup;
+use crate::install::Handlers;
+use crate::install::InstallContext;
+
+/// The settings of the `local` directive, which answers queries for `localhost`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LocalhostSettings {
+    /// Whether names of the form `localhost.DOMAIN` also resolve to this host. Default yes.
+    pub localhost_prefix: bool,
+}
+
+pub(crate) fn note(_: &LocalhostSettings) -> String {
+    "answers for localhost".to_owned()
+}
+
+pub(crate) fn install(
+    local: &Located<LocalhostSettings>,
+    _: &InstallContext<'_>,
+    handlers: &mut Handlers,
+) -> anyhow::Result<()> {
+    let stage = LocalhostStage::new(local.localhost_prefix);
+    handlers.early_stages.push(Arc::new(stage));
+    Ok(())
+}
+
+/// A stage that answers for `localhost` and for the reverse zones 0, 127 and 255 (RFC 6303).
+#[derive(Debug)]
+struct LocalhostStage {
+    localhost: Name,
+    zones: Vec<Name>,
+    /// The reverse name of 127.0.0.1.
+    loopback: Name,
+    /// Whether `localhost.<domain>` also means this host. Stub resolvers with a search list query
+    /// such names.
+    has_prefix: bool,
+}
+
+/// The kind of a name in the zones of the `local` directive.
+enum LocalhostName {
+    /// A name of this host.
+    Host,
+    /// The reverse name of 127.0.0.1.
+    Loopback,
+    /// The apex of a reverse zone.
+    Apex,
+    /// A name in a reverse zone that does not exist.
+    Nonexistent,
+}
+
+impl LocalhostStage {
+    /// Creates the stage. With `has_prefix`, it also answers for `localhost.<domain>`.
+    fn new(has_prefix: bool) -> Self {
+        let reverse = |labels: &[&str]| {
+            let labels = labels.iter().chain(&["in-addr", "arpa"]);
+            let octets = labels.flat_map(|label| {
+                let length = u8::try_from(label.len()).unwrap_or_default();
+                std::iter::once(length).chain(label.bytes())
+            });
+            let wire: Vec<u8> = octets.chain([0]).collect();
+            Name::from_wire(&wire).unwrap_or_else(|_| Name::root())
+        };
+        Self {
+            localhost: Name::from_wire(LOCALHOST).unwrap_or_else(|_| Name::root()),
+            zones: ["0", "127", "255"].map(|net| reverse(&[net])).into(),
+            loopback: reverse(&["1", "0", "0", "127"]),
+            has_prefix,
+        }
+    }
+
+    /// Returns the kind of `qname` and its zone, or `None` if the stage does not handle the name.
+    fn look_up(&self, qname: &Qname) -> Option<(LocalhostName, Name)> {
+        let name = qname.to_name();
+        if qname.is_within(&self.localhost) {
+            return Some((LocalhostName::Host, self.localhost.clone()));
+        }
+        if self.has_prefix && name.as_wire().starts_with(b"\x09localhost") {
+            return Some((LocalhostName::Host, name));
+        }
+        let zone = self.zones.iter().find(|zone| qname.is_within(zone))?;
+        let known = if name == self.loopback {
+            LocalhostName::Loopback
+        } else if name == *zone {
+            LocalhostName::Apex
+        } else {
+            LocalhostName::Nonexistent
+        };
+        Some((known, zone.clone()))
+    }
+}
+
+impl Stage for LocalhostStage {
+    fn plugin(&self) -> &'static str {
+        "local"
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+        let query = request.query;
+        let found = self.look_up(&query.qname);
+        let Some((known, zone)) = found.filter(|_| query.qclass == Class::IN) else {
+            return StageResult::Next;
+        };
+        let rdata = match (&known, query.qtype) {
+            (LocalhostName::Host, Rtype::A) => Some(wire(&Rdata::A(Ipv4Addr::LOCALHOST))),
+            (LocalhostName::Host, Rtype::AAAA) => Some(wire(&Rdata::Aaaa(Ipv6Addr::LOCALHOST))),
+            (LocalhostName::Loopback, Rtype::PTR)
+            | (LocalhostName::Host | LocalhostName::Apex, Rtype::NS) => Some(LOCALHOST.to_vec()),
+            (LocalhostName::Host | LocalhostName::Apex, Rtype::SOA)
+                if query.qname.to_name() == zone =>
+            {
+                Some(soa())
+            }
+            _ => None,
+        };
+        let (section, owner, rtype, rdata) = match rdata {
+            Some(rdata) => (Section::Answer, query.qname.to_name(), query.qtype, rdata),
+            None => (Section::Authority, zone, Rtype::SOA, soa()),
+        };
+        let reply = DecodedReply {
+            rcode: match known {
+                LocalhostName::Nonexistent => Rcode::NXDOMAIN,
+                LocalhostName::Host | LocalhostName::Loopback | LocalhostName::Apex => {
+                    Rcode::NOERROR
+                }
+            },
+            flags: Flags::default(),
+            records: vec![ReplyRecord {
+                section,
+                owner,
+                rtype,
+                class: Class::IN,
+                ttl: TTL,
+                rdata,
+            }],
+        };
+        StageResult::Reply(reply, None)
+    }
+}
+
+fn wire(rdata: &Rdata) -> Vec<u8> {
+    let mut octets = Vec::new();
+    rdata.write_to(&mut octets);
+    octets
+}
+
+/// Returns the SOA RDATA that all of these zones share (RFC 6303 §3).
+fn soa() -> Vec<u8> {
+    let mut octets = [LOCALHOST, b"\x04root", LOCALHOST].concat();
+    for field in [1, 0, 0, 0, TTL] {
+        octets.extend_from_slice(&field.to_be_bytes());
+    }
+    octets
+}
+
+/// `localhost.` in wire form.
+const LOCALHOST: &[u8] = b"\x09localhost\0";
+
+/// One week, because these names never change.
+const TTL: u32 = 604_800;
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::Query;
+
+    use super::*;
+    use crate::testing::query;
+    use crate::testing::request;
+
+    /// Returns the response code and the section, type and owner of the only record, or `None` if
+    /// the query is passed on.
+    fn query_stage(
+        name: &str,
+        qtype: Rtype,
+        has_prefix: bool,
+    ) -> Option<(Rcode, Section, Rtype, String)> {
+        let octets = query(name, qtype);
+        let query = Query::read(&octets).unwrap();
+        match LocalhostStage::new(has_prefix).answer(&request(&query)) {
+            StageResult::Reply(reply, None) => {
+                let [record] = &reply.records[..] else {
+                    panic!("{reply:?}");
+                };
+                let owner = record.owner.to_string();
+                Some((reply.rcode, record.section, record.rtype, owner))
+            }
+            StageResult::Next => None,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn names_of_this_host_are_answered_and_no_others() {
+        use Section::Answer;
+        use Section::Authority;
+        let (found, missing) = (Rcode::NOERROR, Rcode::NXDOMAIN);
+        let nets = "127.in-addr.arpa.";
+        for (name, qtype, expected) in [
+            ("localhost", Rtype::A, (found, Answer, "localhost.")),
+            (
+                "www.localhost",
+                Rtype::AAAA,
+                (found, Answer, "www.localhost."),
+            ),
+            ("localhost", Rtype::MX, (found, Authority, "localhost.")),
+            ("localhost.lan", Rtype::A, (found, Answer, "localhost.lan.")),
+            (
+                "localhost.lan",
+                Rtype::TXT,
+                (found, Authority, "localhost.lan."),
+            ),
+            (
+                "1.0.0.127.in-addr.arpa",
+                Rtype::PTR,
+                (found, Answer, "1.0.0.127.in-addr.arpa."),
+            ),
+            ("127.in-addr.arpa", Rtype::SOA, (found, Answer, nets)),
+            ("127.in-addr.arpa", Rtype::PTR, (found, Authority, nets)),
+            (
+                "2.0.0.127.in-addr.arpa",
+                Rtype::PTR,
+                (missing, Authority, nets),
+            ),
+            (
+                "0.in-addr.arpa",
+                Rtype::NS,
+                (found, Answer, "0.in-addr.arpa."),
+            ),
+        ] {
+            let (rcode, section, _, owner) = query_stage(name, qtype, true).expect(name);
+            assert_eq!((rcode, section, &*owner), expected, "{name} {qtype}");
+        }
+        assert_eq!(query_stage("mylocalhost", Rtype::A, true), None);
+        assert_eq!(query_stage("128.in-addr.arpa", Rtype::PTR, true), None);
+        assert_eq!(query_stage("localhost.lan", Rtype::A, false), None);
+    }
+}

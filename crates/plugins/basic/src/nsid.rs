@@ -1,0 +1,67 @@
+//! The `nsid` directive: returns a server identifier to clients that request one (RFC 5001).
+
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_server::ResponseFilter;
+use portolan_server::host_name;
+
+use crate::install::Handlers;
+use crate::install::InstallContext;
+use crate::install::ResponsePhase;
+
+pub(crate) const FORM: DirectiveForm =
+    DirectiveForm::new("nsid [NAME]").arguments(&[ArgumentForm::words("name")]);
+
+/// The server identifier, or `None` for the host name.
+pub type ServerId = Option<String>;
+
+pub(crate) fn note(name: &ServerId) -> String {
+    let name = name.as_deref().unwrap_or("the host name");
+    format!("returns {name} as the server identifier (NSID) on request")
+}
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<ServerId>> {
+    let directive = scope.once(written)?;
+    scope.no_properties(directive);
+    let words = directive.arguments.iter().map(|token| token.text.as_str());
+    let mut name = words.collect::<Vec<_>>().join(" ");
+    if let Some(first) = directive.arguments.first()
+        && name.len() > MAX_NSID_LEN
+    {
+        let message = format!("the name is too long: only its first {MAX_NSID_LEN} bytes are sent");
+        scope.warn_at(first, message);
+        name.truncate(name.floor_char_boundary(MAX_NSID_LEN));
+    }
+    let name = (!name.is_empty()).then_some(name);
+    Some(Located::new(name, &directive.name.position))
+}
+
+/// The maximum identifier length in bytes, chosen to leave room for an answer in a 512-byte
+/// response.
+const MAX_NSID_LEN: usize = 128;
+
+pub(crate) fn install(
+    name: &Located<ServerId>,
+    _: &InstallContext<'_>,
+    handlers: &mut Handlers,
+) -> anyhow::Result<()> {
+    let name = name.value.clone().unwrap_or_else(host_name);
+    handlers.add_response_filter(ResponsePhase::Extend, NsidFilter(name));
+    Ok(())
+}
+
+/// A response filter that provides the server identifier for clients that send the NSID option.
+#[derive(Debug)]
+struct NsidFilter(String);
+
+impl ResponseFilter for NsidFilter {
+    fn nsid(&self) -> Option<&[u8]> {
+        Some(self.0.as_bytes())
+    }
+}

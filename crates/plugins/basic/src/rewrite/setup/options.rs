@@ -1,0 +1,134 @@
+//! Parsing of `rewrite edns0` rules.
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_proto::OPTION_NSID;
+use portolan_proto::OPTION_SUBNET;
+
+use crate::rewrite::OptionAction;
+use crate::rewrite::OptionData;
+use crate::rewrite::OptionRewrite;
+
+/// Reads `local ACTION CODE [DATA]`, `nsid ACTION` or `subnet ACTION [BITS BITS]`.
+pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<OptionRewrite, ConfigError> {
+    let kind = words.expect()?.text.to_lowercase();
+    let action = words.expect()?.text.to_lowercase();
+    let action = match action.as_str() {
+        "set" => OptionAction::Set,
+        "append" => OptionAction::Append,
+        "replace" => OptionAction::Replace,
+        "unset" => OptionAction::Unset,
+        _ => {
+            let message =
+                format!("invalid action: {action:?} (valid: set, append, replace, unset)");
+            return Err(words.error(message));
+        }
+    };
+    let is_unset = action == OptionAction::Unset;
+    let nothing = || OptionData::Octets(Vec::new());
+    let (code, data) = match kind.as_str() {
+        "local" => {
+            let code = read_code(words)?;
+            let data = if is_unset {
+                nothing()
+            } else {
+                read_data(words)?
+            };
+            (code, data)
+        }
+        "nsid" => (OPTION_NSID, nothing()),
+        "subnet" if is_unset => (OPTION_SUBNET, nothing()),
+        "subnet" => {
+            let (v4, v6) = (read_bits(words, 32)?, read_bits(words, 128)?);
+            (OPTION_SUBNET, OptionData::Subnet(v4, v6))
+        }
+        _ => {
+            let message = format!("invalid rule type {kind:?} (valid: local, nsid, subnet)");
+            return Err(words.error(message));
+        }
+    };
+    // CoreDNS forwards the options of a response unless `revert` is given. We never forward them,
+    // so the keyword has no effect.
+    if words.peek().is_some_and(|word| word.text == "revert") {
+        words.take();
+    }
+    Ok(OptionRewrite { code, action, data })
+}
+
+/// Reads the code of an option, in any of Go's notations.
+fn read_code(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
+    let token = words.expect()?;
+    let code = portolan_gotemplate::parse_integer(&token.text);
+    code.and_then(|code| code.try_into().ok()).ok_or_else(|| {
+        let message = format!(
+            "invalid option code {:?}: write a number up to 65535 or 0xffff",
+            token.text
+        );
+        words.error(message)
+    })
+}
+
+/// Parses an option payload: hex bytes after `0x`, a variable in braces, or literal text.
+fn read_data(words: &mut ArgumentCursor<'_>) -> Result<OptionData, ConfigError> {
+    let token = words.expect()?;
+    let text = token.text.as_str();
+    if let Some(digits) = text.strip_prefix("0x") {
+        let octets = decode_hex(digits).ok_or_else(|| {
+            words.error(format!(
+                "invalid data {text:?}: 0x must be followed by two hexadecimal digits for each \
+                 byte"
+            ))
+        })?;
+        return Ok(OptionData::Octets(octets));
+    }
+    match text.strip_prefix('{').and_then(|it| it.strip_suffix('}')) {
+        Some(name) => parse_variable(words, token, name),
+        None => Ok(OptionData::Octets(text.as_bytes().to_vec())),
+    }
+}
+
+fn parse_variable(
+    words: &ArgumentCursor<'_>,
+    token: &Token,
+    name: &str,
+) -> Result<OptionData, ConfigError> {
+    Ok(match name {
+        "qname" => OptionData::Qname,
+        "qtype" => OptionData::Qtype,
+        "client_ip" => OptionData::ClientIp,
+        "client_port" => OptionData::ClientPort,
+        "protocol" => OptionData::Protocol,
+        "server_ip" => OptionData::ServerIp,
+        "server_port" => OptionData::ServerPort,
+        _ => {
+            let message = format!(
+                "unsupported variable name \"{{{name}}}\" (valid: {{qname}}, {{qtype}}, {{client_ip}}, \
+                {{client_port}}, {{protocol}}, {{server_ip}}, {{server_port}})"
+            );
+            return Err(words.error_at(token, message));
+        }
+    })
+}
+
+fn decode_hex(digits: &str) -> Option<Vec<u8>> {
+    if !digits.len().is_multiple_of(2) {
+        return None;
+    }
+    let digits = digits.chars().map(|digit| digit.to_digit(16));
+    let digits: Vec<u32> = digits.collect::<Option<_>>()?;
+    let octets = digits.chunks(2);
+    let octets = octets.map(|pair| pair.iter().fold(0, |octet, digit| octet << 4 | digit));
+    octets.map(|octet| u8::try_from(octet).ok()).collect()
+}
+
+/// Parses a subnet prefix length from 0 to `max`.
+fn read_bits(words: &mut ArgumentCursor<'_>, max: u8) -> Result<u8, ConfigError> {
+    let token = words.expect()?;
+    let bits = portolan_gotemplate::parse_integer(&token.text);
+    let bits = bits.and_then(|bits| u8::try_from(bits).ok().filter(|bits| *bits <= max));
+    bits.ok_or_else(|| {
+        let message = format!("invalid length {:?}: write 0 to {max}", token.text);
+        words.error(message)
+    })
+}

@@ -1,0 +1,259 @@
+//! The `template` directive: answers that are computed from the question.
+
+mod setup;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::position::Located;
+use portolan_corefile::zone::list;
+use portolan_gotemplate::Template as GoTemplate;
+use portolan_gotemplate::TemplateValue;
+use portolan_proto::Class;
+use portolan_proto::DecodedReply;
+use portolan_proto::Ede;
+use portolan_proto::Flags;
+use portolan_proto::Name;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_server::DnsRequest;
+use portolan_server::Stage;
+use portolan_server::StageResult;
+use portolan_zone::read_record;
+
+pub(crate) use self::setup::FORM;
+pub(crate) use self::setup::setup;
+use crate::install::Handlers;
+use crate::install::InstallContext;
+use crate::pattern::Pattern;
+
+/// The settings of one `template` directive, which generates responses from the query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Template {
+    /// The query class to match, or `None` for any.
+    pub class: Option<Class>,
+    /// The query type to match, or `None` for any.
+    pub rtype: Option<Rtype>,
+    /// The zones that the directive applies to.
+    pub zones: Vec<Name>,
+    /// The regular expressions for the query name. The first match applies. If the list is
+    /// empty, every name matches.
+    pub patterns: Vec<Pattern>,
+    /// The records of the response.
+    pub records: Vec<RecordTemplate>,
+    /// The response code.
+    pub rcode: Rcode,
+    /// The info code and text of an Extended DNS Error (RFC 8914).
+    pub ederror: Option<(Ede, String)>,
+    /// The zones in which names that match no pattern fall through to the next stage.
+    pub fallthrough: Option<Fallthrough>,
+}
+
+/// A Go template that renders one record in zone file syntax. Equality ignores the compiled form.
+#[derive(Clone, Debug)]
+pub struct RecordTemplate {
+    /// The section of the response that the record goes into.
+    pub section: Section,
+    /// The template as it is written.
+    pub text: String,
+    compiled: Arc<GoTemplate>,
+}
+
+pub(crate) fn note(template: &Template) -> String {
+    format!("answers names within {}", list(&template.zones))
+}
+
+pub(crate) fn install(
+    templates: &[Located<Template>],
+    context: &InstallContext<'_>,
+    handlers: &mut Handlers,
+) -> anyhow::Result<()> {
+    for template in templates {
+        handlers.early_stages.push(Arc::new(TemplateStage {
+            settings: template.value.clone(),
+            view: context.view.to_owned(),
+        }));
+    }
+    Ok(())
+}
+
+impl PartialEq for RecordTemplate {
+    fn eq(&self, other: &Self) -> bool {
+        self.section == other.section && self.text == other.text
+    }
+}
+
+impl Eq for RecordTemplate {}
+
+/// A stage that answers queries from the record templates of one `template` directive.
+#[derive(Debug)]
+struct TemplateStage {
+    settings: Template,
+    /// The name of the block's view; empty if it has none.
+    view: String,
+}
+
+impl Stage for TemplateStage {
+    fn plugin(&self) -> &'static str {
+        "template"
+    }
+
+    fn always_resolves_cnames(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+        let (query, settings) = (request.query, &self.settings);
+        let is_other = settings.class.is_some_and(|class| class != query.qclass)
+            || settings.rtype.is_some_and(|qtype| qtype != query.qtype);
+        let within = settings
+            .zones
+            .iter()
+            .filter(|zone| query.qname.is_within(zone));
+        let Some(zone) = within.max_by_key(|z| z.label_count()).filter(|_| !is_other) else {
+            return StageResult::Next;
+        };
+        let name = query.qname.to_string();
+        let Some(groups) = self.groups(&name) else {
+            let mut zones = settings.fallthrough.iter().flat_map(|it| &it.zones);
+            return if zones.any(|zone| query.qname.is_within(zone)) {
+                StageResult::Next
+            } else {
+                StageResult::Failed("no pattern of this template matches".to_owned())
+            };
+        };
+        match self.records(request, zone, name, groups) {
+            Ok(records) => {
+                let reply = DecodedReply {
+                    rcode: settings.rcode,
+                    flags: Flags(Flags::AUTHORITATIVE),
+                    records,
+                };
+                StageResult::Reply(reply, settings.ederror.clone())
+            }
+            Err(why) => StageResult::Failed(why),
+        }
+    }
+}
+
+impl TemplateStage {
+    /// Returns the capture groups of the first pattern that matches `name`, or `None` if none does.
+    fn groups(&self, name: &str) -> Option<CaptureGroups> {
+        if self.settings.patterns.is_empty() {
+            return Some(vec![("0".to_owned(), name.to_owned())]);
+        }
+        self.settings.patterns.iter().find_map(|pattern| {
+            let captures = pattern.captures(name)?;
+            let text = |group: Option<regex::Match<'_>>| {
+                group.map_or_else(String::new, |group| group.as_str().to_owned())
+            };
+            let numbered = captures.iter().enumerate();
+            let numbered = numbered.map(|(number, group)| (number.to_string(), text(group)));
+            let named = pattern.capture_names().flatten();
+            let named = named.map(|name| (name.to_owned(), text(captures.name(name))));
+            Some(numbered.chain(named).collect())
+        })
+    }
+
+    /// Renders and parses the records for a query.
+    fn records(
+        &self,
+        request: &DnsRequest<'_>,
+        zone: &Name,
+        name: String,
+        groups: CaptureGroups,
+    ) -> Result<Vec<ReplyRecord>, String> {
+        let data = data(request, zone, name, groups, &self.view);
+        let data = data.ok_or("the question is too large")?;
+        let mut records = Vec::new();
+        for template in &self.settings.records {
+            let rendered = template
+                .compiled
+                .render(&data, &|_| None)
+                .map_err(|error| error.to_string())?;
+            if let Some(gap) = rendered.gaps.first_in(&rendered.text) {
+                return Err(format!(
+                    "the template uses a value that is not available: {gap:?}"
+                ));
+            }
+            let text = &rendered.text;
+            let record = read_record(text, template.section, request.query.qclass);
+            records.push(record.map_err(|error| format!("{error} in the record {text:?}"))?);
+        }
+        Ok(records)
+    }
+}
+
+/// The capture groups of a pattern, keyed by both number and name.
+type CaptureGroups = Vec<(String, String)>;
+
+/// Builds the data that `.` refers to in a template. Returns `None` if it is too large.
+fn data(
+    request: &DnsRequest<'_>,
+    zone: &Name,
+    name: String,
+    groups: CaptureGroups,
+    view: &str,
+) -> Option<TemplateValue> {
+    let query = request.query;
+    let is_number = |(key, _): &&(String, String)| key.parse::<usize>().is_ok();
+    let numbered = groups.iter().filter(is_number);
+    let numbered = numbered.map(|(_, text)| text.as_str().into()).collect();
+    let question = [("Name", original_case_name(query).into())];
+    let question = question.map(|(key, value)| (key.to_owned(), value));
+    let message = [("Id", i64::from(query.id).into())];
+    let message = message.map(|(key, value)| (key.to_owned(), value));
+    let groups = groups
+        .iter()
+        .map(|(key, text)| (key.clone(), text.as_str().into()));
+    let metadata = [("view/name".to_owned(), view.into())];
+    let entries: [(&str, TemplateValue); 10] = [
+        ("Zone", zone.to_string().into()),
+        ("Name", name.into()),
+        ("Class", query.qclass.to_string().into()),
+        ("Type", query.qtype.to_string().into()),
+        ("Match", TemplateValue::list(numbered)?),
+        ("Group", TemplateValue::map(groups.collect())?),
+        ("Question", TemplateValue::map(BTreeMap::from(question))?),
+        ("Message", TemplateValue::map(BTreeMap::from(message))?),
+        ("Meta", TemplateValue::map(BTreeMap::from(metadata))?),
+        (
+            "Remote",
+            request.client.ip().to_canonical().to_string().into(),
+        ),
+    ];
+    TemplateValue::map(entries.map(|(key, value)| (key.to_owned(), value)).into())
+}
+
+/// Returns the query's name in the letter case that the client used.
+fn original_case_name(query: &Query<'_>) -> String {
+    let mut text = query.qname.to_string();
+    let mut typed = query.question.iter().copied();
+    let mut labels = Vec::new();
+    while let Some(length) = typed.next().filter(|length| *length > 0) {
+        labels.extend(typed.by_ref().take(usize::from(length)));
+        labels.push(b'.');
+    }
+    // Only letters can differ. A name that contains escapes stays in lower case.
+    if text.len() == labels.len() {
+        text = text
+            .chars()
+            .zip(labels)
+            .map(|(lower, typed)| {
+                if typed.eq_ignore_ascii_case(&u8::try_from(lower).unwrap_or_default()) {
+                    char::from(typed)
+                } else {
+                    lower
+                }
+            })
+            .collect();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests;

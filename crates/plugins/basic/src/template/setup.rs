@@ -1,0 +1,180 @@
+//! Parsing of the `template` directive.
+
+use std::sync::Arc;
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::mnemonic;
+use portolan_corefile::pattern;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_gotemplate::Template as GoTemplate;
+use portolan_proto::Class;
+use portolan_proto::Ede;
+use portolan_proto::Rcode;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+
+use super::RecordTemplate;
+use super::Template;
+use crate::pattern::Pattern;
+
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("template CLASS TYPE [ZONES...]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[
+        ArgumentForm::word("class").or(ArgumentFallback::Always("ANY")),
+        ArgumentForm::word("type").or(ArgumentFallback::Always("ANY")),
+        ArgumentForm::words("zones"),
+    ])
+    .properties(&[
+        PropertyForm::words("match REGEXP..."),
+        PropertyForm::words("answer RECORD..."),
+        PropertyForm::words("additional RECORD..."),
+        PropertyForm::words("authority RECORD..."),
+        PropertyForm::word("rcode RCODE"),
+        PropertyForm::words("ederror CODE [TEXT]"),
+        PropertyForm::zones("fallthrough [ZONES...]"),
+    ]);
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<Template>> {
+    let mut templates = Vec::with_capacity(written.len());
+    for directive in written {
+        let arguments = read_arguments(
+            &mut ArgumentCursor::arguments(scope.plugin, directive),
+            scope,
+        );
+        let Some(mut template) = scope.sink.ok_or_record(arguments) else {
+            continue;
+        };
+        scope.properties(directive, |words, scope| {
+            read_property(words, scope, &mut template)
+        });
+        templates.push(Located::new(template, &directive.name.position));
+    }
+    templates
+}
+
+/// Reads `CLASS TYPE [ZONES...]`.
+fn read_arguments(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<Template, ConfigError> {
+    let class = words.expect()?;
+    let class = match mnemonic::class(&class.text) {
+        Some(Class::ANY) => None,
+        Some(class) => Some(class),
+        None => return Err(words.error(format!("invalid query class {}", class.text))),
+    };
+    let rtype = words.expect()?;
+    let rtype = match mnemonic::record_type(&rtype.text) {
+        Some(Rtype::ANY) => None,
+        Some(rtype) => Some(rtype),
+        None => return Err(words.error(format!("invalid RR class {}", rtype.text))),
+    };
+    let zones = words.rest();
+    Ok(Template {
+        class,
+        rtype,
+        zones: scope.zones_or_own(words, zones)?,
+        patterns: Vec::new(),
+        records: Vec::new(),
+        rcode: Rcode::NOERROR,
+        ederror: None,
+        fallthrough: None,
+    })
+}
+
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    template: &mut Template,
+) -> Result<(), ConfigError> {
+    let section = match words.current().text.as_str() {
+        "answer" => Section::Answer,
+        "authority" => Section::Authority,
+        "additional" => Section::Additional,
+        "match" => {
+            for token in words.expect_rest()? {
+                template
+                    .patterns
+                    .push(Pattern(pattern::compile(words, token)?));
+            }
+            return Ok(());
+        }
+        "rcode" => {
+            let token = words.expect()?;
+            template.rcode = mnemonic::rcode(&token.text)
+                .ok_or_else(|| words.error(format!("unknown rcode {}", token.text)))?;
+            return Ok(());
+        }
+        "ederror" => {
+            let code = words.count("extended DNS error code")?;
+            let text = words
+                .take()
+                .map_or_else(String::new, |token| token.text.clone());
+            template.ederror = Some((Ede(code), text));
+            return words.end();
+        }
+        "fallthrough" => {
+            template.fallthrough = Some(Fallthrough::read(words)?);
+            return Ok(());
+        }
+        // Accepted for compatibility: CNAMEs are always followed.
+        "upstream" => {
+            words.rest();
+            return Ok(());
+        }
+        "var" | "expr" => {
+            let message = format!(
+                "'{}' is not supported: put the value directly in the records",
+                words.current().text
+            );
+            return Err(words.error(message));
+        }
+        _ => return Err(words.unknown_property()),
+    };
+    for token in words.expect_rest()? {
+        template.records.push(RecordTemplate {
+            section,
+            text: token.text.clone(),
+            compiled: Arc::new(compile_record(words, scope, token)?),
+        });
+    }
+    Ok(())
+}
+
+/// Compiles a token as the template of a complete record.
+fn compile_record(
+    words: &ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    token: &Token,
+) -> Result<GoTemplate, ConfigError> {
+    if !token.text.trim().contains(char::is_whitespace) {
+        let message = format!(
+            "'{}' is not a complete record: put the whole record into quotes",
+            token.text
+        );
+        // An action may still render a whole record.
+        if !token.text.contains("{{") {
+            return Err(words.error_at(token, message));
+        }
+        scope.warn_at(token, message);
+    }
+    GoTemplate::parse(&token.text).map_err(|error| {
+        words.error_at(
+            token,
+            format!("could not compile template: {}", error.fault),
+        )
+    })
+}

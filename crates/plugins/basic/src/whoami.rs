@@ -1,0 +1,96 @@
+//! The `whoami` directive: responds with the client's address and port.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_flag;
+use portolan_proto::Class;
+use portolan_proto::DecodedReply;
+use portolan_proto::Flags;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_server::DnsRequest;
+use portolan_server::Stage;
+use portolan_server::StageResult;
+use portolan_server::Transport;
+
+use crate::install::Handlers;
+use crate::install::InstallContext;
+
+pub(crate) const FORM: DirectiveForm = DirectiveForm::new("whoami");
+
+pub(crate) fn note((): &()) -> String {
+    "answers".to_owned()
+}
+
+pub(crate) fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<()>> {
+    read_flag(scope, written)
+}
+
+pub(crate) fn install(
+    _: &Located<()>,
+    _: &InstallContext<'_>,
+    handlers: &mut Handlers,
+) -> anyhow::Result<()> {
+    handlers.late_stages.push(Arc::new(WhoamiStage));
+    Ok(())
+}
+
+/// A stage that answers every query with the client's address and port, in the additional section
+/// with TTL 0.
+#[derive(Clone, Copy, Debug)]
+struct WhoamiStage;
+
+impl Stage for WhoamiStage {
+    fn plugin(&self) -> &'static str {
+        "whoami"
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+        let qname = request.query.qname.to_name();
+        let (rtype, address) = match request.client.ip() {
+            IpAddr::V4(v4) => (Rtype::A, v4.octets().to_vec()),
+            IpAddr::V6(v6) => (Rtype::AAAA, v6.octets().to_vec()),
+        };
+        let record = |owner, rtype, rdata| ReplyRecord {
+            section: Section::Additional,
+            owner,
+            rtype,
+            class: Class::IN,
+            ttl: 0,
+            rdata,
+        };
+        let service = service_name(&qname, request.transport);
+        let mut records = vec![record(qname, rtype, address)];
+        if let Some(service) = service {
+            // RFC 2782: priority, weight, port, target; the target is the root.
+            let [p0, p1] = request.client.port().to_be_bytes();
+            records.push(record(service, Rtype::SRV, vec![0, 0, 0, 0, p0, p1, 0]));
+        }
+        let reply = DecodedReply {
+            rcode: Rcode::NOERROR,
+            flags: Flags(Flags::AUTHORITATIVE),
+            records,
+        };
+        StageResult::Reply(reply, None)
+    }
+}
+
+/// Returns `qname` prefixed with `_udp` or `_tcp`, or `None` if that is too long.
+fn service_name(qname: &Name, transport: Transport) -> Option<Name> {
+    let label: &[u8] = match transport {
+        Transport::Udp => b"\x04_udp",
+        Transport::Tcp | Transport::Tls | Transport::Https | Transport::Quic => b"\x04_tcp",
+    };
+    Name::from_wire(&[label, qname.as_wire()].concat()).ok()
+}
