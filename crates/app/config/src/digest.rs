@@ -5,15 +5,15 @@ use std::hash::BuildHasher as _;
 use std::hash::RandomState;
 use std::sync::LazyLock;
 
+use portolan_corefile::position::Located;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::Token;
 use sha2::Digest as _;
 use sha2::Sha512;
 
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::ClusterSecret;
 use crate::directive::tsig;
-use portolan_corefile::position::Located;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::Token;
 
 /// Returns the hexadecimal SHA-512 of the blocks' words. Positions and comments do not affect it,
 /// but the boundaries of lines and blocks do. Secrets are included, even those that come from
@@ -79,7 +79,7 @@ impl ConfigHasher {
         let publishers = blocks.iter().flat_map(|block| &block.publish);
         let secrets = publishers.map(|publish| {
             let key = publish.key.as_ref().map(|key| &key.key);
-            (key, &publish.adopt_key, &publish.token)
+            (key, &publish.plan.ownership_key, &publish.token)
         });
         for secret in secrets.filter(|secret| !matches!(secret, (None, None, None))) {
             self.mark(b'P');

@@ -1,5 +1,6 @@
 //! The JSON types of the API. Fields are only ever added.
 
+pub use portolan_publish::PublicationItem;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -32,19 +33,6 @@ pub struct Explanation {
     /// The current problems that can affect the answer.
     #[serde(default)]
     pub problems: Vec<crate::ProblemItem>,
-}
-
-/// The state of a name at one publisher, as described in an explanation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PublicationItem {
-    /// The name of the publisher.
-    pub publisher: String,
-    /// The identifier of the state, such as `published`.
-    pub state: String,
-    /// A sentence that describes the state.
-    pub text: String,
-    /// The suggested fix, if any.
-    pub remedy: Option<String>,
 }
 
 /// The query that an explanation is about.

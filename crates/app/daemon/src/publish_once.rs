@@ -22,7 +22,7 @@ use crate::cli::PublishArgs;
 use crate::cli::ServerOptions;
 use crate::load::ConfigOrigin;
 use crate::process;
-use crate::publish::DesiredCollector;
+use crate::publish::collector;
 use crate::publish::names_to_take_over;
 use crate::publish::primary_source;
 use crate::services::SharedServices;
@@ -176,7 +176,7 @@ async fn load_desired_state(
         sources.push(source);
     }
     let sources: Vec<&RunningSource> = sources.iter().collect();
-    if let Some(gatherer) = DesiredCollector::new(block, &sources) {
+    if let Some(gatherer) = collector(block, &sources) {
         let mut is_gathered = gatherer.is_collected();
         parts.publishers.replace_collectors([gatherer]);
         let gathered = tokio::time::timeout(RETRY_TIMEOUT, is_gathered.wait_for(|is| *is)).await;

@@ -12,8 +12,10 @@ use portolan_server::RefusedClientLog;
 use portolan_server::Server;
 use portolan_table::RecordTable;
 use portolan_table::TableBuilder;
+use portolan_table::writer::BuilderHandle;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
 use prometheus::IntGaugeVec;
 use prometheus::Opts;
@@ -34,8 +36,6 @@ use crate::publish::Publishers;
 use crate::source::LayerAllocator;
 use crate::source::SourceDirectives;
 use crate::source::SourceServices;
-use portolan_table::writer::BuilderHandle;
-use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// The process-wide services that outlive reloads and are shared by all generations.
 pub(crate) struct SharedServices {
@@ -140,8 +140,15 @@ impl SharedServices {
         let pools = PoolRegistry::new(prober.clone(), wan.public());
         pools.register(registry)?;
         let caches = ActiveCaches::default();
+        let stale = caches.clone();
         Ok(Self {
-            publishers: Publishers::new(registry, &caches, &wan, &tasks, &stop),
+            publishers: Publishers::new(
+                registry,
+                move |zone, names| stale.invalidate(zone, names),
+                &wan,
+                &tasks,
+                &stop,
+            ),
             sources: SourceServices {
                 builder,
                 wan,

@@ -24,7 +24,6 @@ pub(crate) use self::identity::SourceIdentity;
 pub(crate) use self::inspector::EngineHandle;
 pub(crate) use self::inspector::SourceInspector;
 pub(crate) use self::layers::LayerAllocator;
-pub(crate) use self::publish_input::PublishInput;
 pub(crate) use self::running::RunningSource;
 pub(crate) use self::running::SourceInfo;
 

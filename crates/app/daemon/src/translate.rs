@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -17,31 +16,7 @@ use portolan_proto::Rcode;
 use portolan_server::ClientNetworks;
 use portolan_server::Fallthrough;
 use portolan_server::HostNetworks;
-use portolan_server::SocketOptions;
-use portolan_server::TimeoutOverrides;
 use portolan_server::UnknownNameAction;
-
-/// Translates a `multisocket` directive.
-pub(crate) fn sockets(from: config::Multisocket) -> SocketOptions {
-    let octets = |octets| usize::try_from(octets).unwrap_or(usize::MAX);
-    let defaults = SocketOptions::default();
-    SocketOptions {
-        count: from.sockets.map(usize::from).and_then(NonZeroUsize::new),
-        receive_buffer: from.receive_buffer.map_or(defaults.receive_buffer, octets),
-        send_buffer: from.send_buffer.map(octets),
-        segmentation: from.segmentation,
-    }
-}
-
-/// Translates a `timeouts` directive.
-pub(crate) fn timeouts(from: config::Timeouts) -> TimeoutOverrides {
-    TimeoutOverrides {
-        read: from.read,
-        write: from.write,
-        idle: from.idle,
-        queries: from.queries,
-    }
-}
 
 /// Translates `localise_queries`: the listed networks, or the host's if the list is empty. Returns
 /// `None` if the option is absent.

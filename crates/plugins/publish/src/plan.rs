@@ -190,7 +190,7 @@ pub enum NameState {
 }
 
 /// The settings that determine which changes a publisher plans.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanSettings {
     /// The owner id in our ownership records.
     pub owner: String,

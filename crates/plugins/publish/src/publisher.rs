@@ -12,7 +12,6 @@ mod zones;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 use std::time::SystemTime;
 
 use leader::Candidacy;
@@ -32,7 +31,6 @@ use crate::error::PublishError;
 use crate::history::ChangeHistory;
 use crate::metrics::PublishFamilies;
 use crate::plan::NameChange;
-use crate::plan::PlanSettings;
 use crate::plan::SkipReason;
 use crate::plan::add_pointers;
 use crate::plan::waiting_names;
@@ -42,27 +40,11 @@ use crate::report::ZoneStatus;
 use crate::report::problems;
 use crate::schedule::CycleSchedule;
 use crate::schedule::CycleTiming;
-
-/// The configuration of one publisher.
-#[derive(Clone, Debug)]
-pub struct PublisherConfig {
-    /// The publisher's name, as used in logs, metrics and labels.
-    pub name: Arc<str>,
-    /// The zones to manage. If empty, the provider is queried for its zones.
-    pub zones: Vec<Name>,
-    /// The settings that determine which changes are planned.
-    pub settings: PlanSettings,
-    /// The intervals between cycles and retries.
-    pub timing: CycleTiming,
-    /// The delay before a name that is no longer desired is deleted.
-    pub linger: Duration,
-    /// Whether changes are only logged instead of applied.
-    pub is_dry_run: bool,
-}
+use crate::settings::Publish;
 
 /// A task that keeps the zones of one provider in sync with the desired records.
 pub struct Publisher<P> {
-    config: PublisherConfig,
+    config: Publish,
     provider: P,
     /// The desired records of this server's sources.
     wanted: watch::Receiver<DesiredBySource>,
@@ -91,7 +73,7 @@ pub struct Publisher<P> {
 }
 
 /// A callback that receives a zone and the names in it that were changed.
-type ChangeCallback = dyn Fn(&Name, &[&Name]) + Send + Sync;
+pub(crate) type ChangeCallback = dyn Fn(&Name, &[&Name]) + Send + Sync;
 
 /// The state that a publisher keeps for one zone between cycles.
 struct ManagedZone {
@@ -127,13 +109,14 @@ struct CycleResult {
 impl<P: Provider> Publisher<P> {
     /// Creates a publisher. It does nothing until it is run.
     pub fn new(
-        config: PublisherConfig,
+        mut config: Publish,
         provider: P,
         wanted: watch::Receiver<DesiredBySource>,
         reports: PublishReports,
         families: PublishFamilies,
         on_change: Box<ChangeCallback>,
     ) -> Self {
+        config.zones = config.managed_zones();
         let zone = |apex: &Name| ManagedZone::new(apex.clone(), config.timing);
         Self {
             zones: config.zones.iter().map(zone).collect(),
@@ -251,7 +234,7 @@ impl<P: Provider> Publisher<P> {
         let waiting = waiting_names(&wanted, &self.config.name);
         let result = self.reconcile(zone, &desired, &waiting).await;
         self.provider.end_cycle();
-        if result.is_err() || !self.config.is_dry_run {
+        if result.is_err() || !self.config.dry_run {
             let skipped = result.as_ref().ok().map(|cycle| &cycle.skipped);
             self.report_public_records(&zone.apex, &desired, &|name| {
                 public::after_changes(skipped, name)
@@ -322,7 +305,7 @@ impl<P: Provider> Publisher<P> {
         if !self.others.wanted.is_empty() {
             drop_overridden(&mut wanted, &self.config.name);
         }
-        add_pointers(&mut wanted, &self.config.zones, &self.config.settings);
+        add_pointers(&mut wanted, &self.config.zones, &self.config.plan);
         wanted
     }
 

@@ -99,8 +99,8 @@ impl PublishReports {
     }
 
     /// Removes all reports of a publisher.
-    pub(crate) fn remove(&self, publisher: &Arc<str>) {
-        self.change(|all| all.retain(|(name, _), _| name != publisher));
+    pub(crate) fn remove(&self, publisher: &str) {
+        self.change(|all| all.retain(|(name, _), _| **name != *publisher));
     }
 
     fn change(&self, change: impl FnOnce(&mut BTreeMap<ReportKey, Arc<ZoneStatus>>)) {

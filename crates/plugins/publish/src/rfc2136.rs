@@ -14,8 +14,6 @@ mod session;
 pub(crate) mod update;
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +21,6 @@ pub use packed::PackedZone;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
-use portolan_tsig::TsigKey;
 use session::UpdateSession;
 use tokio::time::Instant;
 use update::DynamicUpdate;
@@ -35,11 +32,12 @@ use crate::provider::ChangeOutcome;
 use crate::provider::NameLookups;
 use crate::provider::Provider;
 use crate::report::problems;
+use crate::settings::Publish;
 
 /// A provider that publishes by dynamic update (RFC 2136) to one of several servers with the same
 /// zones.
 pub struct Rfc2136Provider {
-    config: Rfc2136Config,
+    config: Publish,
     /// The connection of the current cycle.
     session: Option<UpdateSession>,
     /// The index of the server to try first.
@@ -50,35 +48,6 @@ pub struct Rfc2136Provider {
     refused_transfers: BTreeMap<Name, Instant>,
     /// Reports the refused transfers as problems.
     reporter: ProblemReporter,
-}
-
-/// The configuration of an RFC 2136 provider.
-pub struct Rfc2136Config {
-    /// The servers. If one is unreachable, the next is tried.
-    pub servers: Vec<UpdateServer>,
-    /// The TSIG key that signs messages, if any.
-    pub key: Option<TsigKey>,
-    /// Reloads the key, if it is stored in a file.
-    pub reread: Option<Box<dyn Fn() -> Option<TsigKey> + Send + Sync>>,
-    /// The owner id in our ownership records.
-    pub owner: String,
-    /// The timeout for each response.
-    pub timeout: Duration,
-    /// Whether zone transfers are disabled, so that names are looked up individually.
-    pub no_transfer: bool,
-    /// Whether connections use TLS.
-    pub is_encrypted: bool,
-    /// A file with the trusted CA certificates, or `None` to use those of the system.
-    pub authorities: Option<PathBuf>,
-}
-
-/// The host and port of a server that accepts dynamic updates.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UpdateServer {
-    /// An IP address or a host name.
-    pub host: String,
-    /// The TCP port.
-    pub port: u16,
 }
 
 /// A cached zone transfer.
@@ -106,7 +75,7 @@ const MAX_INITIAL_REFUSALS: usize = MAX_BATCH_NAMES;
 
 impl Rfc2136Provider {
     /// Creates the provider without connecting to any server.
-    pub fn new(config: Rfc2136Config) -> Self {
+    pub fn new(config: Publish) -> Self {
         Self {
             config,
             session: None,
@@ -157,7 +126,7 @@ impl Rfc2136Provider {
         };
         let refused = self.refused_transfers.get(zone);
         let is_refused = refused.is_some_and(|at| at.elapsed() < RELIST_INTERVAL);
-        if !self.config.no_transfer && !is_refused {
+        if !self.config.no_axfr && !is_refused {
             let is_current = |listed: &&CachedTransfer| {
                 serial.is_some() && listed.serial == serial && listed.at.elapsed() < RELIST_INTERVAL
             };
@@ -230,12 +199,12 @@ impl Rfc2136Provider {
         // Whatever the outcome, the cached transfer is now stale.
         let is_listed = self.listed.remove(zone).is_some();
         let mut refused = 0;
-        let mut waiting = batches(changes, &self.config.owner);
+        let mut waiting = batches(changes, &self.config.plan.owner);
         waiting.reverse();
         while let Some((start, end)) = waiting.pop() {
             let (mut update, mut aliases) = (DynamicUpdate::default(), Vec::new());
             for change in changes.get(start..end).unwrap_or_default() {
-                let mut one = DynamicUpdate::from_change(change, &self.config.owner);
+                let mut one = DynamicUpdate::from_change(change, &self.config.plan.owner);
                 if !is_listed {
                     aliases.extend(one.narrow_deletion(change));
                 }
@@ -293,13 +262,12 @@ impl Rfc2136Provider {
         if !failure.is_key_error() {
             return;
         }
-        let Some(reread) = self.config.reread.take() else {
+        let Some(key) = &mut self.config.key else {
             return;
         };
-        let read = tokio::task::spawn_blocking(move || (reread(), reread));
-        if let Ok((key, reread)) = read.await {
-            self.config.reread = Some(reread);
-            self.config.key = key.or_else(|| self.config.key.take());
+        let old = key.clone();
+        if let Ok(Some(new)) = tokio::task::spawn_blocking(move || old.read_again()).await {
+            key.key = new;
         }
     }
 }
@@ -356,15 +324,6 @@ fn batches(changes: &[NameChange], owner: &str) -> Vec<(usize, usize)> {
         batches.push((start, changes.len()));
     }
     batches
-}
-
-impl fmt::Display for UpdateServer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port),
-            false => write!(f, "{}:{}", self.host, self.port),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -12,9 +12,9 @@
 
 mod apply;
 mod client;
-mod cloudflare;
+pub(crate) mod cloudflare;
 mod dropped;
-mod gandi;
+pub(crate) mod gandi;
 mod listing;
 mod properties;
 mod step;
@@ -26,8 +26,6 @@ use std::sync::Arc;
 
 use apply::ApplyProgress;
 pub use client::ApiClient;
-pub use client::ApiEndpoint;
-pub use client::ApiToken;
 pub use cloudflare::CloudflareApi;
 use dropped::UnlistedOwnership;
 pub use gandi::GandiApi;
@@ -42,6 +40,7 @@ use portolan_table::DesiredBySource;
 use properties::SourceProperties;
 use step::WriteStep;
 use tokio::time::Instant;
+use tokio_util::task::TaskTracker;
 pub use webhook::WebhookApi;
 
 use crate::error::PublishError;
@@ -54,6 +53,8 @@ use crate::provider::ApplyResult;
 use crate::provider::ChangeOutcome;
 use crate::provider::NameLookups;
 use crate::provider::Provider;
+use crate::settings::Publish;
+use crate::settings::PublishProvider;
 
 /// A provider that is managed through an HTTP API.
 pub struct HttpProvider {
@@ -89,15 +90,33 @@ pub enum ProviderApi {
 }
 
 impl HttpProvider {
-    /// Creates the provider without sending any request.
-    pub fn new(api: ProviderApi, client: ApiClient, settings: PlanSettings) -> Self {
-        Self {
+    /// Creates the provider of a publisher without sending any request. Returns `None` for RFC 2136.
+    pub fn new(publish: &Publish, tasks: &TaskTracker) -> Option<Self> {
+        let api = match publish.provider {
+            PublishProvider::Rfc2136 => return None,
+            PublishProvider::Cloudflare => ProviderApi::Cloudflare(CloudflareApi::new(
+                publish.zone_ids.iter().cloned().collect(),
+                publish.comment.clone(),
+            )),
+            PublishProvider::Gandi => ProviderApi::Gandi(GandiApi {
+                sharing_id: publish.sharing_id.clone(),
+            }),
+            PublishProvider::Webhook => {
+                ProviderApi::Webhook(WebhookApi::new(publish.managed_zones()))
+            }
+        };
+        Some(Self {
             api,
-            client,
-            settings,
+            client: ApiClient::new(
+                publish.url.clone()?,
+                publish.token.clone(),
+                publish.timeout,
+                tasks,
+            ),
+            settings: publish.plan.clone(),
             memory: BTreeMap::new(),
             rejected: BTreeMap::new(),
-        }
+        })
     }
 
     /// Fetches the current records of a zone.

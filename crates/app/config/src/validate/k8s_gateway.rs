@@ -1,9 +1,9 @@
 //! Checks that `k8s_gateway` directives are consistent with the publishers of their block.
 
+use portolan_corefile::diagnostic::Diagnostics;
 use portolan_proto::Name;
 
 use crate::directive::ServerBlock;
-use portolan_corefile::diagnostic::Diagnostics;
 
 /// Warns of `publish_only` without a publisher, and of domains that no source can fill.
 pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
@@ -28,7 +28,7 @@ fn warn_of_unread_domains(block: &ServerBlock, sink: &mut Diagnostics) {
     for publish in &block.publish {
         let others = own.iter().filter(|_| publish.all_names);
         let zones: Vec<&Name> = read.iter().chain(others).copied().collect();
-        let domains = publish.domains.iter().map(|it| &it.name);
+        let domains = publish.plan.scope.domains.iter().map(|it| &it.name);
         let mut unread: Vec<&Name> = domains.chain(&publish.zones).collect();
         unread.sort_unstable();
         unread.dedup();

@@ -1,13 +1,14 @@
 //! Validates publishers against each other and against the sources of their server blocks.
 
-use portolan_proto::Name;
-
-use crate::directive::ServerBlock;
-use crate::directive::publish;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::environment::Env;
 use portolan_corefile::position::Located;
+use portolan_proto::Name;
+use portolan_publish::setup::from_environment;
+
+use crate::directive::ServerBlock;
+use crate::directive::docker_cluster::DockerEndpoint;
 
 /// Adds the publishers configured by environment variables, unless the configuration already has
 /// one.
@@ -21,7 +22,15 @@ pub(crate) fn add_from_environment(
     }
     for block in blocks {
         if let Some(docker) = &mut block.value.docker_cluster {
-            block.value.publish = publish::from_environment(docker, env, sink);
+            let (is_clustered, endpoints) = (docker.cluster.enabled, &mut docker.value.endpoints);
+            let set_docker_host = |text: &str| {
+                if endpoints.is_empty() {
+                    endpoints.extend(DockerEndpoint::parse(text));
+                }
+                !endpoints.is_empty()
+            };
+            block.value.publish =
+                from_environment(&docker.position, is_clustered, set_docker_host, env, sink);
             return;
         }
     }
@@ -50,11 +59,11 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
                     .map(Name::to_string),
             };
             let shared = shared.filter(|_| other.url == publish.url);
-            if let Some(zone) = shared.filter(|_| other.owner == publish.owner) {
+            if let Some(zone) = shared.filter(|_| other.plan.owner == publish.plan.owner) {
                 refuse(format!(
                     "the publisher at {} publishes to {zone} as the owner {}, too, and each would \
                      delete the names of the other: give one of them another owner",
-                    other.position, other.owner
+                    other.position, other.plan.owner
                 ));
             }
         }

@@ -1,8 +1,8 @@
 //! Detects uses of the public address in a configuration without `wan-address`.
 
-use crate::directive::ServerBlock;
-use crate::directive::publish::PublishTarget;
 use portolan_corefile::diagnostic::Diagnostics;
+
+use crate::directive::ServerBlock;
 
 /// Warns if a block uses the public address. Called only if no `wan-address` is configured.
 pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagnostics) {
@@ -24,7 +24,7 @@ pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagno
     let publishers = block
         .publish
         .iter()
-        .filter(|it| matches!(it.target, Some(PublishTarget::Public(_))))
+        .filter(|it| !it.public_targets.is_empty())
         .map(|it| &it.position);
     let gateways = block
         .k8s_gateway

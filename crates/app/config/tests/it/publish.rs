@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use portolan_config::LoadedConfig;
 use portolan_config::Publish;
-use portolan_config::PublishAdopt;
-use portolan_config::PublishDeleteLimit;
-use portolan_config::PublishTarget;
+use portolan_publish::ownership::AdoptionRule;
+use portolan_publish::ownership::ForeignPublisher;
+use portolan_publish::ownership::OwnershipAffixes;
+use portolan_publish::plan::DeletionLimit;
+use portolan_publish::plan::SubstituteTarget;
 
 use crate::support::assert_refused;
 use crate::support::load_with;
@@ -51,7 +53,10 @@ fn excluded_types_are_removed_in_any_order_and_must_leave_one() {
         "exclude_types AAAA CNAME",
     ] {
         let loaded = load_with(&corefile_with(&format!("{good}{lines}")), &[]).unwrap();
-        assert_eq!(publishers(&loaded)[0].types, [portolan_proto::Rtype::A]);
+        assert_eq!(
+            publishers(&loaded)[0].plan.types,
+            [portolan_proto::Rtype::A]
+        );
     }
     let none = corefile_with(&format!("{good}types A\nexclude_types A"));
     assert_refused(&none, &["Corefile:3:2", "leaves no type"]);
@@ -82,18 +87,24 @@ fn properties_are_read() {
     let [publish] = publishers(&loaded)[..] else {
         panic!("{loaded:?}");
     };
-    assert_eq!(publish.owner, "home");
+    assert_eq!(publish.plan.owner, "home");
     assert_eq!(publish.zones.len(), 2);
-    assert_eq!(publish.max_delete, PublishDeleteLimit::Count(10));
+    assert_eq!(publish.plan.max_delete, DeletionLimit::Count(10));
     assert_eq!(publish.linger, Duration::ZERO);
-    let gateway = PublishTarget::Alias("gw.example.org".parse().unwrap());
-    assert_eq!(publish.target, Some(gateway));
-    let old = PublishAdopt::ExternalDns {
+    let gateway = SubstituteTarget::Alias("gw.example.org".parse().unwrap());
+    assert_eq!(publish.plan.target, Some(gateway));
+    let old = AdoptionRule {
         owner: "old".to_owned(),
-        affixes: ["txt.".to_owned(), String::new(), String::new()],
+        program: ForeignPublisher::ExternalDns(OwnershipAffixes {
+            prefix: "txt.".to_owned(),
+            ..OwnershipAffixes::default()
+        }),
     };
-    let docker = PublishAdopt::ExternalDnsDocker("dock".to_owned());
-    assert_eq!(publish.adopt, [old, docker]);
+    let docker = AdoptionRule {
+        program: ForeignPublisher::ExternalDnsDocker,
+        owner: "dock".to_owned(),
+    };
+    assert_eq!(publish.plan.adopt, [old, docker]);
     assert!(!format!("{loaded:?}").contains(SECRET));
     assert!(!format!("{loaded:?}").contains("secret of a key"));
 }
@@ -229,13 +240,16 @@ fn the_environment_of_external_dns_docker_creates_publishers() {
         panic!("{loaded:?}");
     };
     assert_eq!(
-        (publish.owner.as_str(), publish.linger),
+        (publish.plan.owner.as_str(), publish.linger),
         ("my-host", Duration::ZERO)
     );
-    let before = PublishAdopt::ExternalDnsDocker("My Host".to_owned());
-    assert_eq!(publish.adopt, [before]);
+    let before = AdoptionRule {
+        program: ForeignPublisher::ExternalDnsDocker,
+        owner: "My Host".to_owned(),
+    };
+    assert_eq!(publish.plan.adopt, [before]);
     assert_eq!(publish.health_port, Some(8080));
-    assert_eq!(publish.debounce, Duration::from_secs(5));
+    assert_eq!(publish.timing.debounce, Duration::from_secs(5));
 
     let several = [
         ("EXTERNAL_DNS_RFC2136_ZONE_PROD_HOST", "192.0.2.53"),

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use anyhow::anyhow;
 use portolan_console::ListPage;
 use portolan_console::PublicationItem;
+use portolan_publish::ZoneReport;
 use portolan_telemetry::admin::RouteMethod;
 
-use super::report::ZoneReport;
 use super::takeover::names_to_take_over;
 use crate::admin_client::AdminTarget;
 use crate::admin_client::send_request_with_fallback;
@@ -145,7 +145,8 @@ fn format_zones(zones: &[ZoneReport]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::report::NameReport;
+    use portolan_publish::NameReport;
+
     use super::*;
 
     #[test]

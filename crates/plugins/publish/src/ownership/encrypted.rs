@@ -14,8 +14,8 @@ use ring::aead::Nonce;
 use ring::aead::UnboundKey;
 
 /// The AES key with which external-dns encrypts its ownership records.
-#[derive(Clone)]
-pub struct OwnershipKey(LessSafeKey);
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct OwnershipKey([u8; 32]);
 
 /// The error for input that is not a valid `OwnershipKey`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,14 +36,13 @@ impl OwnershipKey {
             let text = std::str::from_utf8(text).ok()?;
             // external-dns also accepts the URL-safe alphabet.
             let text = text.trim().replace('-', "+").replace('_', "/");
-            BASE64_STANDARD.decode(&text).ok()
+            portolan_text::base64(&text)
         };
         let octets = match text.len() {
             32 => text.to_vec(),
             _ => decoded().ok_or(OwnershipKeyError)?,
         };
-        let key = UnboundKey::new(&AES_256_GCM, &octets).map_err(|_| OwnershipKeyError)?;
-        Ok(Self(LessSafeKey::new(key)))
+        octets.try_into().map(Self).map_err(|_| OwnershipKeyError)
     }
 
     /// Decrypts an ownership record. Returns `None` if it was not encrypted with this key.
@@ -51,7 +50,8 @@ impl OwnershipKey {
         let mut octets = BASE64_STANDARD.decode(text.trim_matches('"')).ok()?;
         let (nonce, sealed) = octets.split_at_mut_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-        let zipped = self.0.open_in_place(nonce, Aad::empty(), sealed).ok()?;
+        let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &self.0).ok()?);
+        let zipped = key.open_in_place(nonce, Aad::empty(), sealed).ok()?;
         let mut text = String::new();
         let mut reader = GzDecoder::new(&*zipped).take(MAX_TEXT_LENGTH);
         reader.read_to_string(&mut text).ok()?;
@@ -62,6 +62,6 @@ impl OwnershipKey {
 /// Omits the key, to keep it out of logs.
 impl fmt::Debug for OwnershipKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Seal(…)")
+        f.write_str("OwnershipKey(…)")
     }
 }

@@ -156,5 +156,5 @@ fn an_encrypted_ownership_record_is_read_with_its_key() {
         assert_eq!(other.decrypt(text), None);
     }
     assert_eq!(OwnershipKey::new(b"short").unwrap_err(), OwnershipKeyError);
-    assert_eq!(format!("{other:?}"), "Seal(…)");
+    assert_eq!(format!("{other:?}"), "OwnershipKey(…)");
 }

@@ -66,6 +66,22 @@ impl NameScope {
     }
 }
 
+/// Compares the patterns by their text.
+impl PartialEq for NameScope {
+    fn eq(&self, other: &Self) -> bool {
+        let is_same = |one: &Option<Regex>, other: &Option<Regex>| {
+            one.as_ref().map(Regex::as_str) == other.as_ref().map(Regex::as_str)
+        };
+        self.domains == other.domains
+            && self.shared == other.shared
+            && self.excluded == other.excluded
+            && is_same(&self.pattern, &other.pattern)
+            && is_same(&self.excluded_pattern, &other.excluded_pattern)
+    }
+}
+
+impl Eq for NameScope {}
+
 impl DomainFilter {
     pub(super) fn contains(&self, name: &Name) -> bool {
         name.is_within(&self.name) && !(self.is_below && *name == self.name)

@@ -10,32 +10,18 @@ use portolan_table::Precedence;
 use super::*;
 use crate::model::ModelZone;
 use crate::ownership::ForeignPublisher;
+use crate::settings::Publish;
 
 /// Returns settings with the owner id `home` that adopt the records of external-dns-docker's owner
 /// `dock`.
 pub(crate) fn settings() -> PlanSettings {
     PlanSettings {
         owner: "home".to_owned(),
-        policy: SyncPolicy::Sync,
-        scope: NameScope::default(),
-        types: vec![Rtype::A, Rtype::AAAA, Rtype::CNAME],
-        networks: AddressFilter::default(),
-        target: None,
-        ttl: 300,
-        min_ttl: 0,
-        has_apex_alias: false,
-        max_delete: DeletionLimit::Share(50),
         adopt: vec![AdoptionRule {
             program: ForeignPublisher::ExternalDnsDocker,
             owner: "dock".to_owned(),
         }],
-        ownership_key: None,
-        max_ttl: u32::MAX,
-        proxied: None,
-        ownership: OwnershipMode::Txt,
-        ownership_names: default_ownership_names(),
-        has_provider_specific: false,
-        take_over: BTreeSet::new(),
+        ..Publish::default().plan
     }
 }
 

@@ -97,7 +97,7 @@ impl<P: Provider> Publisher<P> {
     /// Handles an update of the other members' state, including a change of leader.
     pub(super) fn on_cluster_update(&mut self, others: PeerPublishState) {
         let (before, now) = (self.leader().cloned(), Instant::now());
-        self.config.settings.scope.shared.clone_from(&others.zones);
+        self.config.plan.scope.shared.clone_from(&others.zones);
         self.others = others;
         for zone in &mut self.zones {
             zone.schedule.changed(now);
@@ -139,7 +139,7 @@ impl<P: Provider> Publisher<P> {
                 elsewhere: elsewhere.clone(),
                 ..ZoneStatus::default()
             });
-            let key = (Arc::clone(&self.config.name), zone.apex.clone());
+            let key = (Arc::from(self.config.name.as_str()), zone.apex.clone());
             self.reports.put(key, Arc::clone(&zone.report));
         }
         self.gauge();

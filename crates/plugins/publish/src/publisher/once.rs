@@ -34,11 +34,11 @@ impl<P: Provider> Publisher<P> {
         self.is_once = true;
         self.config.linger = Duration::ZERO;
         self.run_due_cycles().await;
-        let requested = &self.config.settings.take_over;
+        let requested = &self.config.plan.take_over;
         let results = self.all_zones().map(|zone| zone_result(zone, requested));
         let result = results.max().unwrap_or(RunResult::Empty);
         if result == RunResult::Empty {
-            let (publisher, owner) = (&*self.config.name, &self.config.settings.owner);
+            let (publisher, owner) = (&*self.config.name, &self.config.plan.owner);
             let hint = match self.is_withdrawing {
                 true => "check 'owner', 'zone' and 'txt_prefix'",
                 false => {
@@ -62,7 +62,7 @@ impl<P: Provider> Publisher<P> {
     pub async fn withdraw(mut self) -> RunResult {
         self.is_withdrawing = true;
         self.wanted = watch::channel(DesiredBySource::new()).1;
-        let settings = &mut self.config.settings;
+        let settings = &mut self.config.plan;
         settings.policy = SyncPolicy::Sync;
         settings.max_delete = DeletionLimit::Count(usize::MAX);
         settings.types = PUBLISHED_TYPES.to_vec();

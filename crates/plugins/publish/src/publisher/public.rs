@@ -27,8 +27,6 @@ pub(super) struct PublicAddressTracker {
     changes: watch::Receiver<PublicAddresses>,
     /// The current and the previous address. Sources may briefly still want the previous one.
     known: [PublicAddresses; 2],
-    /// The publisher's `target`, if that refers to the public address.
-    targets: Vec<AddressTarget>,
     /// Receives the records of a zone that contain the address.
     on_records: Box<PublicRecordsCallback>,
     /// The zones that have been reported to `on_records`.
@@ -41,19 +39,16 @@ pub(super) struct PublicAddressTracker {
 type PublicRecordsCallback = dyn Fn(&Name, &[PublicRecord]) + Send + Sync;
 
 impl<P> Publisher<P> {
-    /// Makes the publisher follow the public address. Any `targets` are published instead of
-    /// addresses that may not be published. `on_records` receives the records that contain the
-    /// address.
+    /// Makes the publisher follow the public address. `on_records` receives the records that
+    /// contain the address.
     pub fn follow_public(
         &mut self,
         changes: watch::Receiver<PublicAddresses>,
-        targets: Vec<AddressTarget>,
         on_records: Box<PublicRecordsCallback>,
     ) {
         self.public = Some(PublicAddressTracker {
             changes,
             known: Default::default(),
-            targets,
             on_records,
             zones: BTreeSet::new(),
             written: BTreeSet::new(),
@@ -68,11 +63,11 @@ impl<P> Publisher<P> {
         };
         let now = *public.changes.borrow_and_update();
         public.known = [now, public.known[0]];
-        if !public.targets.is_empty() {
-            let addresses = resolve_targets(&now, &public.targets);
-            self.config.settings.target = Some(plan::SubstituteTarget::Addresses(addresses));
+        if !self.config.public_targets.is_empty() {
+            let addresses = resolve_targets(&now, &self.config.public_targets);
+            self.config.plan.target = Some(plan::SubstituteTarget::Addresses(addresses));
         }
-        !public.targets.is_empty()
+        !self.config.public_targets.is_empty()
     }
 
     /// Handles a change of the public address.
@@ -116,7 +111,7 @@ impl<P> Publisher<P> {
         };
         let (mut records, written) = (Vec::new(), std::mem::take(&mut public.written));
         for record in desired.iter().filter(|it| it.name.is_within(apex)) {
-            let (values, ttl) = plan::published_values(record, &self.config.settings);
+            let (values, ttl) = plan::published_values(record, &self.config.plan);
             for address in values.iter().filter_map(address) {
                 if public.known.iter().any(|it| it.has(address)) {
                     records.push(PublicRecord {

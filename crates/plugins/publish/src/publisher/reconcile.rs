@@ -1,7 +1,6 @@
 //! Reconciliation of one zone: listing, planning and applying the changes.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_proto::Name;
@@ -45,7 +44,7 @@ impl<P: Provider> Publisher<P> {
             let names = names.filter(|name| name.is_within(&zone.apex));
             let lookups = NameLookups {
                 names: names.chain(&zone.owned_names).collect(),
-                settings: Some(&self.config.settings),
+                settings: Some(&self.config.plan),
             };
             let content = self.provider.list(&zone.apex, &lookups).await?;
             drop(lookups);
@@ -53,7 +52,7 @@ impl<P: Provider> Publisher<P> {
                 return Err(PublishError::Unlisted);
             }
             let begin = Instant::now();
-            let mut planned = plan(desired.iter().copied(), &*content, &self.config.settings);
+            let mut planned = plan(desired.iter().copied(), &*content, &self.config.plan);
             let planning = begin.elapsed();
             drop(content);
             self.provider.adjust(&zone.apex, &mut planned).await?;
@@ -72,12 +71,12 @@ impl<P: Provider> Publisher<P> {
             let now = Instant::now();
             cycle.next = zone.history.linger(&mut planned, self.config.linger, now);
             zone.history.skip_futile_changes(&mut planned, now);
-            planned.hold_mass_deletion(self.config.settings.max_delete, &zone.confirmed);
+            planned.hold_mass_deletion(self.config.plan.max_delete, &zone.confirmed);
             let held = planned.skipped.iter();
             let held = held.filter(|(_, kept)| kept.state == NameState::Held);
             zone.held = held.map(|(name, _)| name.clone()).collect();
             cycle.claimable = std::mem::take(&mut planned.claimable);
-            if self.config.is_dry_run {
+            if self.config.dry_run {
                 self.log_dry_run(zone, &planned);
                 cycle.skipped = planned.skipped;
                 return Ok(cycle);
@@ -108,7 +107,7 @@ impl<P: Provider> Publisher<P> {
         if planned.changes.is_empty() {
             return Ok(false);
         }
-        let publisher = Arc::clone(&self.config.name);
+        let publisher = self.config.name.clone();
         let count = |op| planned.changes.iter().filter(|it| it.op() == op).count();
         let (create, update, delete) = (
             count(ChangeOp::Create),

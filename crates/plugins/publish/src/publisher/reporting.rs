@@ -33,7 +33,7 @@ use crate::report::problems::PublishDemand;
 impl<P: Provider> Publisher<P> {
     /// Makes a zone's current report available to the console and the API.
     pub(super) fn store_report(&self, zone: &ManagedZone) {
-        let key = (Arc::clone(&self.config.name), zone.apex.clone());
+        let key = (Arc::from(self.config.name.as_str()), zone.apex.clone());
         self.reports.put(key, Arc::clone(&zone.report));
     }
 
@@ -57,7 +57,7 @@ impl<P: Provider> Publisher<P> {
         }
         let publisher = &*self.config.name;
         for change in &planned.changes {
-            for diff in diffs(change, &self.config.settings) {
+            for diff in diffs(change, &self.config.plan) {
                 let RrsetDiff {
                     op,
                     rtype,
@@ -102,7 +102,7 @@ impl<P: Provider> Publisher<P> {
             let before = zone.report.names.get(name);
             let before = before.filter(|entry| entry.state == state);
             let demand = demands.get(name).copied().unwrap_or(PublishDemand::None);
-            let scope = &self.config.settings.scope;
+            let scope = &self.config.plan.scope;
             let is_claimable = claimable.contains(name);
             let remedy = match is_claimable {
                 true => Some(problems::takeover_remedy(name, state).into()),

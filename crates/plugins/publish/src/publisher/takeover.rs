@@ -56,7 +56,7 @@ impl<P: Provider> Publisher<P> {
 
     /// Makes [`Self::once`] take over the existing records of these names.
     pub fn take_over(&mut self, names: BTreeSet<Name>) {
-        self.config.settings.take_over = names;
+        self.config.plan.take_over = names;
     }
 
     /// Runs a cycle for a request in the zone of its name.

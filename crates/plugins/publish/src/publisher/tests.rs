@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
@@ -107,10 +108,10 @@ impl Provider for FakeProvider {
 /// Returns a new publisher without `linger`, and its zone.
 fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
     let second = Duration::from_secs(1);
-    let config = PublisherConfig {
+    let config = Publish {
         name: "test".into(),
         zones: vec![ModelZone::apex()],
-        settings: settings(),
+        plan: settings(),
         timing: CycleTiming {
             interval: second,
             debounce: second,
@@ -118,7 +119,7 @@ fn start(server: &FakeProvider) -> (Publisher<FakeProvider>, ManagedZone) {
             max_backoff: second,
         },
         linger: Duration::ZERO,
-        is_dry_run: false,
+        ..Publish::default()
     };
     let mut publisher = Publisher::new(
         config,
@@ -175,7 +176,7 @@ async fn a_confirmation_covers_only_the_names_that_were_held() {
     let all = [&first[..], &second].concat();
     let server = FakeProvider::with(&all);
     let (mut publisher, mut zone) = start(&server);
-    publisher.config.settings.max_delete = DeletionLimit::Count(5);
+    publisher.config.plan.max_delete = DeletionLimit::Count(5);
     reconcile(&mut publisher, &mut zone, &all).await.unwrap();
     reconcile(&mut publisher, &mut zone, &second).await.unwrap();
     assert_eq!(server.has(&all).len(), 18);
@@ -270,7 +271,7 @@ async fn a_name_that_waits_for_an_address_keeps_its_pointer() {
         .map(|((_, rtype), set)| ((zone.apex.clone(), rtype), set))
         .collect();
     publisher.config.zones.push(zone.apex.clone());
-    publisher.config.settings.types.push(Rtype::PTR);
+    publisher.config.plan.types.push(Rtype::PTR);
     let known = desired(&names("app", 1)[0], "A 1");
     let mut unknown = known.clone();
     unknown[0].data.clear();

@@ -27,7 +27,8 @@ impl<P: Provider> Publisher<P> {
                 let is_gone = |zone: &mut ManagedZone| !found.contains(&zone.apex);
                 let gone = self.zones.extract_if(.., is_gone).map(|zone| zone.apex);
                 for apex in gone.chain([discovery.apex.clone()]) {
-                    self.reports.forget(&(Arc::clone(&self.config.name), apex));
+                    self.reports
+                        .forget(&(Arc::from(self.config.name.as_str()), apex));
                 }
                 for apex in found.iter().filter(|it| !self.config.zones.contains(it)) {
                     let mut zone = ManagedZone::new(apex.clone(), self.config.timing);

@@ -28,7 +28,7 @@ pub(crate) const NOT_PUBLISHED: ProblemKind = ProblemKind::notice("name_not_publ
 pub(crate) const NO_TRANSFER: ProblemKind = ProblemKind::info("publish_no_transfer");
 
 /// The time that sources may take to load before the delay is reported as a problem.
-pub const SOURCE_GRACE: Duration = Duration::from_secs(10);
+pub(crate) const SOURCE_GRACE: Duration = Duration::from_secs(10);
 
 pub(crate) const CONTESTED_REMEDY: &str =
     "Give each server that publishes in the zone its own 'owner'.";
@@ -55,7 +55,7 @@ pub(crate) enum PublishDemand {
 }
 
 /// Returns the problem that the names of a server block cannot be gathered for its publishers.
-pub fn names_not_gathered() -> Problem {
+pub(crate) fn names_not_gathered() -> Problem {
     let title = "The names of a server block cannot be collected for publishing.";
     waiting(String::new(), title.to_owned())
 }

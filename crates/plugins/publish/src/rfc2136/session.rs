@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_client::ByteStream;
+use portolan_client::HostPort;
 use portolan_proto::Message;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
@@ -24,15 +25,14 @@ use tokio_rustls::rustls::ProtocolVersion;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::PublishError;
-use super::Rfc2136Config;
-use super::UpdateServer;
 use super::packed::PackedZone;
 use super::packed::ZonePacker;
+use crate::settings::Publish;
 
 /// A TCP or TLS connection to an RFC 2136 server that signs requests and verifies responses with
 /// TSIG.
 pub(super) struct UpdateSession {
-    server: UpdateServer,
+    server: HostPort,
     stream: Box<dyn ByteStream>,
     /// The TSIG key, if any.
     key: Option<TsigKey>,
@@ -58,11 +58,9 @@ const BADTIME: [u8; 2] = 18_u16.to_be_bytes();
 
 impl UpdateSession {
     /// Resolves the server's host and connects to the first address that accepts.
-    pub(super) async fn open(
-        server: &UpdateServer,
-        config: &Rfc2136Config,
-    ) -> Result<Self, PublishError> {
-        let (key, response_timeout) = (config.key.clone(), config.timeout);
+    pub(super) async fn open(server: &HostPort, config: &Publish) -> Result<Self, PublishError> {
+        let key = config.key.as_ref().map(|it| it.key.clone());
+        let response_timeout = config.timeout;
         let connecting = async {
             let host = (server.host.as_str(), server.port);
             let addresses = tokio::net::lookup_host(host).await;
@@ -83,7 +81,7 @@ impl UpdateSession {
             stream.map_err(|_| PublishError::Timeout(server.to_string(), response_timeout))??;
         // Each message is written in one piece, so Nagle's algorithm would only add delay.
         stream.set_nodelay(true)?;
-        let stream = match config.is_encrypted {
+        let stream = match config.tls {
             true => {
                 let encrypted =
                     timeout(response_timeout, Box::pin(encrypt(stream, server, config))).await;
@@ -274,8 +272,8 @@ fn server_time(message: &[u8]) -> Option<i64> {
 /// Performs the TLS handshake as RFC 9103 §7.1 and §7.2 require: ALPN `dot` and TLS 1.3.
 async fn encrypt(
     stream: TcpStream,
-    server: &UpdateServer,
-    config: &Rfc2136Config,
+    server: &HostPort,
+    config: &Publish,
 ) -> Result<Box<dyn ByteStream>, PublishError> {
     let mut tls = crate::tls::tls_config(config.authorities.as_deref())?;
     tls.alpn_protocols = vec![b"dot".to_vec()];

@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 
+use portolan_client::HostPort;
 use portolan_proto::Rtype;
 use portolan_table::DesiredRecord;
 use tokio::io::AsyncReadExt as _;
@@ -41,18 +42,13 @@ async fn start_provider(
             });
         }
     });
-    Rfc2136Provider::new(Rfc2136Config {
-        servers: vec![UpdateServer {
+    Rfc2136Provider::new(Publish {
+        servers: vec![HostPort {
             host: "127.0.0.1".to_owned(),
             port,
         }],
-        key: None,
-        reread: None,
-        owner: "home".to_owned(),
-        timeout: Duration::from_secs(10),
-        no_transfer: false,
-        is_encrypted: false,
-        authorities: None,
+        plan: settings(),
+        ..Publish::default()
     })
 }
 
@@ -243,7 +239,7 @@ async fn a_whole_name_is_deleted_only_if_the_zone_was_transferred() {
             Rcode::NOERROR
         })
         .await;
-        server.config.no_transfer = !is_listed;
+        server.config.no_axfr = !is_listed;
         let apex = ModelZone::apex();
         server.list(&apex, &NameLookups::default()).await.unwrap();
         let applied = server.apply(&apex, &alias.changes, true).await;

@@ -10,7 +10,6 @@ use hyper::Method;
 use hyper::Request;
 use hyper::StatusCode;
 use hyper::header;
-use portolan_client::HostPort;
 use portolan_client::HttpClient;
 use portolan_client::HttpError;
 use portolan_client::ServerEndpoint;
@@ -22,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::error::PublishError;
+use crate::secret::ApiToken;
+use crate::settings::ApiEndpoint;
 
 /// An HTTP client for the JSON API of one provider.
 pub struct ApiClient {
@@ -43,26 +44,6 @@ pub struct ApiClient {
     paused_until: Instant,
     /// Whether the last write was postponed because of `paused_until`.
     has_yielded: bool,
-}
-
-/// The base URL of a provider's API.
-#[derive(Clone, Debug)]
-pub struct ApiEndpoint {
-    /// The host and port.
-    pub server: HostPort,
-    /// Whether connections use TLS.
-    pub is_encrypted: bool,
-    /// The prefix of all paths, without a final slash.
-    pub path: String,
-}
-
-/// A bearer token for a provider's API. It implements neither `Debug` nor `Display`, to keep it out
-/// of logs.
-pub struct ApiToken {
-    /// The token's current value.
-    pub secret: String,
-    /// Reloads the token, if it is stored in a file.
-    pub reread: Arc<dyn Fn() -> Option<String> + Send + Sync>,
 }
 
 /// An HTTP response that is either a success or a refusal of that particular request.
@@ -309,8 +290,8 @@ impl ApiClient {
     /// Reloads the token in case it has been rotated, and returns `failure` unchanged.
     async fn reload_token(&mut self, failure: PublishError) -> PublishError {
         if let Some(token) = &mut self.token {
-            let reread = Arc::clone(&token.reread);
-            if let Ok(Some(secret)) = tokio::task::spawn_blocking(move || reread()).await {
+            let old = token.clone();
+            if let Ok(Some(secret)) = tokio::task::spawn_blocking(move || old.read_again()).await {
                 token.secret = secret;
             }
         }
@@ -394,7 +375,9 @@ mod tests {
     #[tokio::test]
     async fn nothing_is_sent_until_retry_after_has_passed() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let server = HostPort::parse(&listener.local_addr().unwrap().to_string(), 0).unwrap();
+        let server =
+            portolan_client::HostPort::parse(&listener.local_addr().unwrap().to_string(), 0)
+                .unwrap();
         let endpoint = ApiEndpoint {
             server,
             is_encrypted: false,

@@ -35,6 +35,9 @@ pub struct CloudflareApi {
     pub(super) is_full: bool,
 }
 
+/// The minimum and maximum TTL that Cloudflare accepts, in seconds.
+pub(crate) const TTL_LIMITS: (u32, u32) = (60, 86_400);
+
 /// Maximum number of operations per batch on the free plan.
 pub(super) const MAX_OPERATIONS: usize = 200;
 

@@ -26,6 +26,9 @@ pub struct GandiApi {
     pub sharing_id: Option<String>,
 }
 
+/// The minimum and maximum TTL that Gandi accepts, in seconds.
+pub(crate) const TTL_LIMITS: (u32, u32) = (300, 2_592_000);
+
 impl GandiApi {
     /// Lists all zones that the token can see.
     pub(super) async fn zones(

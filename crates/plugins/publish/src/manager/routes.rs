@@ -14,7 +14,7 @@ use portolan_telemetry::readiness::ReadinessStatus;
 use super::Publishers;
 
 /// Returns the `/healthz` and `/readyz` routes.
-pub(crate) fn routes(publishers: &Publishers, readiness: &Readiness) -> Vec<AdminRoute> {
+pub fn routes(publishers: &Publishers, readiness: &Readiness) -> Vec<AdminRoute> {
     let get = |serves, path, access, handler| AdminRoute {
         serves,
         path,

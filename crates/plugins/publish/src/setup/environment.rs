@@ -9,26 +9,26 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_tsig::TsigAlgorithm;
-use portolan_tsig::TsigKey;
-
-use super::Publish;
-use super::PublishAdopt;
-use super::PublishKey;
-use super::secret;
-use super::secret::KeyIdentity;
-use super::values;
-use crate::directive::docker_cluster::DockerCluster;
-use crate::directive::docker_cluster::DockerEndpoint;
-use crate::directive::tsig;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::duration::SignedDuration;
 use portolan_corefile::environment::Env;
 use portolan_corefile::key::DEFAULT_PORT;
 use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
 use portolan_corefile::values::parse_ttl;
 use portolan_corefile::zone::parse_zones;
+use portolan_tsig::TsigAlgorithm;
+use portolan_tsig::TsigKey;
+use portolan_tsig::key_file;
+
+use super::values;
+use crate::ownership::AdoptionRule;
+use crate::ownership::ForeignPublisher;
+use crate::secret;
+use crate::secret::KeyIdentity;
+use crate::secret::PublishKey;
+use crate::settings::Publish;
 
 /// The prefix of the flags that configure a single server.
 const SERVER_FLAG_PREFIX: &str = "rfc2136-";
@@ -59,7 +59,7 @@ const COMMON_FLAGS: [&str; 11] = [
     "reconcile-backoff-max",
     "docker-host",
     "health-port",
-    // These two are read by `validate::external_dns_docker`.
+    // These two are read by the config crate's `validate::external_dns_docker`.
     "log-level",
     "shutdown-timeout",
     // A failed check never ends this server, so there is nothing to skip.
@@ -102,10 +102,13 @@ struct PrefixedEnv<'a> {
     prefix: String,
 }
 
-/// Builds the publishers that the environment configures for a `docker-cluster` directive. Also
-/// sets the directive's Docker endpoint from the environment if it has none.
-pub(crate) fn from_environment(
-    docker: &mut Located<DockerCluster>,
+/// Builds the publishers that the environment configures for the `docker-cluster` directive at
+/// `position`. If the environment also names a Docker endpoint, it is passed to `set_docker_host`,
+/// which returns `false` if it is invalid.
+pub fn from_environment(
+    position: &SourcePosition,
+    is_clustered: bool,
+    set_docker_host: impl FnOnce(&str) -> bool,
     env: Env<'_>,
     sink: &mut Diagnostics,
 ) -> Vec<Located<Publish>> {
@@ -114,24 +117,23 @@ pub(crate) fn from_environment(
         prefix: variable_name(""),
     };
     let servers = all.servers();
-    let position = docker.position.clone();
     for message in all.unknown_variable_warnings(&servers) {
-        sink.warn(&position, message);
+        sink.warn(position, message);
     }
     let Some(first) = servers.first() else {
         return Vec::new();
     };
-    if docker.cluster.enabled {
+    if is_clustered {
         let message = format!(
             "{}... has no effect: in a cluster one member publishes for all, so write the same \
              'publish' into the Corefile of each member",
             variable_name(SERVER_FLAG_PREFIX)
         );
-        sink.warn(&position, message);
+        sink.warn(position, message);
         return Vec::new();
     }
     let mut refuse = |message: String| {
-        sink.error(ConfigError::plugin("publish", &position, message));
+        sink.error(ConfigError::plugin("publish", position, message));
     };
     if servers.len() > 1 && first.0.is_none() {
         refuse(format!(
@@ -141,23 +143,17 @@ pub(crate) fn from_environment(
         ));
         return Vec::new();
     }
-    if let Some(text) = all
-        .text("docker-host")
-        .filter(|_| docker.endpoints.is_empty())
+    if let Some(text) = all.text("docker-host")
+        && !set_docker_host(&text)
     {
-        match DockerEndpoint::parse(&text) {
-            Some(endpoint) => docker.endpoints.push(endpoint),
-            None => {
-                let why = format!("{text} (a URL such as unix:///var/run/docker.sock)");
-                refuse(all.invalid("docker-host", &why));
-            }
-        }
+        let why = format!("{text} (a URL such as unix:///var/run/docker.sock)");
+        refuse(all.invalid("docker-host", &why));
     }
     let mut publishers = Vec::new();
     for (name, prefix) in servers {
         let one = PrefixedEnv { env, prefix };
         match build_publisher(name.as_deref(), &all, &one) {
-            Ok(publish) => publishers.push(Located::new(publish, &position)),
+            Ok(publish) => publishers.push(Located::new(publish, position)),
             Err(message) => refuse(message),
         }
     }
@@ -173,7 +169,7 @@ pub(crate) fn from_environment(
              owner's records are left behind",
             variable_name("owner-id")
         );
-        sink.warn(&position, message);
+        sink.warn(position, message);
     }
     for (name, harmless_value, remedy) in IGNORED_FLAGS {
         if all
@@ -181,7 +177,7 @@ pub(crate) fn from_environment(
             .is_some_and(|value| !value.eq_ignore_ascii_case(harmless_value))
         {
             let message = format!("{} has no effect: {remedy}", variable_name(name));
-            sink.warn(&position, message);
+            sink.warn(position, message);
         }
     }
     publishers
@@ -193,7 +189,7 @@ fn build_publisher(
     all: &PrefixedEnv<'_>,
     one: &PrefixedEnv<'_>,
 ) -> Result<Publish, String> {
-    let mut publish = Publish::new();
+    let mut publish = Publish::default();
     if let Some(name) = name {
         publish.name = name.to_ascii_lowercase().replace('_', "-");
     }
@@ -211,27 +207,32 @@ fn build_publisher(
     publish.key = read_key(one)?;
     if let Some(ttl) = one.text("min-ttl") {
         let ttl = parse_ttl(&ttl);
-        publish.min_ttl = ttl.ok_or_else(|| one.invalid("min-ttl", "seconds"))?;
+        publish.plan.min_ttl = ttl.ok_or_else(|| one.invalid("min-ttl", "seconds"))?;
     }
     let timeout = one.duration("timeout", "timeout", values::TIMEOUT_BOUNDS)?;
     publish.timeout = timeout.unwrap_or(publish.timeout);
     let owner = all
         .text("owner-id")
         .unwrap_or_else(|| DEFAULT_OWNER.to_owned());
-    publish.owner = sanitize_owner(&owner);
-    publish.adopt.push(PublishAdopt::ExternalDnsDocker(owner));
+    publish.plan.owner = sanitize_owner(&owner);
+    publish.plan.adopt.push(AdoptionRule {
+        program: ForeignPublisher::ExternalDnsDocker,
+        owner,
+    });
     publish.linger = Duration::ZERO;
+    let timing = &mut publish.timing;
     let interval = all.duration("interval", "interval", values::INTERVAL_BOUNDS)?;
-    publish.interval = interval.unwrap_or(publish.interval);
+    timing.interval = interval.unwrap_or(timing.interval);
     let debounce = all.duration("debounce", "debounce", values::DEBOUNCE_BOUNDS)?;
-    publish.debounce = debounce.unwrap_or(Duration::from_secs(5));
-    let (base, max) = publish.backoff;
+    timing.debounce = debounce.unwrap_or(Duration::from_secs(5));
     let configured_base =
         all.duration("reconcile-backoff-base", "backoff", values::BACKOFF_BOUNDS)?;
     let configured_max =
         all.duration("reconcile-backoff-max", "backoff", values::BACKOFF_BOUNDS)?;
-    let base = configured_base.unwrap_or(base);
-    publish.backoff = (base, configured_max.unwrap_or(max).max(base));
+    timing.backoff = configured_base.unwrap_or(timing.backoff);
+    timing.max_backoff = configured_max
+        .unwrap_or(timing.max_backoff)
+        .max(timing.backoff);
     if let Some(flag) = all.text("dry-run") {
         publish.dry_run =
             parse_go_bool(&flag).ok_or_else(|| all.invalid("dry-run", "expected true or false"))?;
@@ -250,7 +251,7 @@ fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
     let Some(name) = one.text("tsig-key") else {
         return Ok(None);
     };
-    let name = tsig::parse_key_name(&name);
+    let name = key_file::parse_key_name(&name);
     let name = name.ok_or_else(|| one.invalid("tsig-key", "not a valid domain name"))?;
     let algorithm = one
         .text("tsig-alg")
@@ -266,7 +267,7 @@ fn read_key(one: &PrefixedEnv<'_>) -> Result<Option<PublishKey>, String> {
         )),
         (None, None) => Err(one.missing("tsig-secret-file")),
         (Some(secret), None) => {
-            let secret = tsig::decode_secret(secret.trim());
+            let secret = key_file::decode_secret(secret.trim());
             let secret = secret
                 .ok_or_else(|| one.invalid("tsig-secret", "the value is not valid base64"))?;
             Ok(Some(PublishKey {

@@ -3,19 +3,23 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use portolan_client::HostPort;
+use portolan_corefile::address::split_host_port;
+use portolan_corefile::foreign_syntax::hostname;
 use portolan_expression::parse_range;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
+use portolan_target::AddressTarget;
 
-use super::PublishAdopt;
-use super::PublishDeleteLimit;
-use super::PublishDomain;
-use super::PublishNetwork;
-use super::PublishPolicy;
-use super::PublishServer;
-use super::PublishTarget;
-use portolan_corefile::address::split_host_port;
-use portolan_corefile::foreign_syntax::hostname;
+use crate::ownership::AdoptionRule;
+use crate::ownership::ForeignPublisher;
+use crate::ownership::OwnershipAffixes;
+use crate::plan::AddressRange;
+use crate::plan::DeletionLimit;
+use crate::plan::DomainFilter;
+use crate::plan::SubstituteTarget;
+use crate::plan::SyncPolicy;
+use crate::settings::DEFAULT_TYPES;
 
 /// The inclusive minimum and maximum of a duration, in seconds.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +49,7 @@ impl DurationBounds {
 }
 
 /// Parses an address or host name with an optional port.
-pub(super) fn parse_server(text: &str, default_port: u16) -> Result<PublishServer, String> {
+pub(super) fn parse_server(text: &str, default_port: u16) -> Result<HostPort, String> {
     let wrong = || {
         format!(
             "'{text}' is not a valid server: write an address or a name, as in 192.0.2.53 or \
@@ -61,9 +65,7 @@ pub(super) fn parse_server(text: &str, default_port: u16) -> Result<PublishServe
     };
     let is_host = host.parse::<IpAddr>().is_ok() || hostname(host).is_some();
     let host = host.to_owned();
-    is_host
-        .then_some(PublishServer { host, port })
-        .ok_or_else(wrong)
+    is_host.then_some(HostPort { host, port }).ok_or_else(wrong)
 }
 
 /// Parses an owner ID. `default` is rejected because it is not unique.
@@ -94,11 +96,11 @@ fn parse_identifier(what: &str, text: &str) -> Result<String, String> {
     ))
 }
 
-pub(super) fn parse_policy(text: &str) -> Result<PublishPolicy, String> {
+pub(super) fn parse_policy(text: &str) -> Result<SyncPolicy, String> {
     match text {
-        "sync" => Ok(PublishPolicy::Sync),
-        "upsert-only" => Ok(PublishPolicy::UpsertOnly),
-        "create-only" => Ok(PublishPolicy::CreateOnly),
+        "sync" => Ok(SyncPolicy::Sync),
+        "upsert-only" => Ok(SyncPolicy::UpsertOnly),
+        "create-only" => Ok(SyncPolicy::CreateOnly),
         _ => Err(format!(
             "invalid policy: {text} (sync, upsert-only or create-only)"
         )),
@@ -115,17 +117,15 @@ pub(super) fn parse_names(text: &str) -> Result<bool, String> {
 }
 
 /// Parses a domain filter. A leading dot selects only subdomains.
-pub(super) fn parse_domain(text: &str) -> Result<PublishDomain, String> {
+pub(super) fn parse_domain(text: &str) -> Result<DomainFilter, String> {
     let below = text.strip_prefix('.').filter(|below| !below.is_empty());
     let name = Name::from_ascii_or_idn(below.unwrap_or(text));
     let name = name.map_err(|error| format!("'{text}': {error}"))?;
-    Ok(PublishDomain {
+    Ok(DomainFilter {
         name,
         is_below: below.is_some(),
     })
 }
-
-pub(super) const DEFAULT_TYPES: [Rtype; 3] = [Rtype::A, Rtype::AAAA, Rtype::CNAME];
 
 pub(super) fn publishable_type(text: &str) -> Result<Rtype, String> {
     let rtype = text.parse::<Rtype>().ok();
@@ -137,61 +137,71 @@ pub(super) fn publishable_type(text: &str) -> Result<Rtype, String> {
     })
 }
 
-pub(super) fn parse_network(text: &str) -> Result<PublishNetwork, String> {
+pub(super) fn parse_network(text: &str) -> Result<AddressRange, String> {
     match text {
-        "any" => Ok(PublishNetwork::Any),
-        "public" => Ok(PublishNetwork::Public),
-        _ => parse_range(text).map(PublishNetwork::Net).ok_or_else(|| {
+        "any" => Ok(AddressRange::Any),
+        "public" => Ok(AddressRange::Public),
+        _ => parse_range(text).map(AddressRange::Net).ok_or_else(|| {
             format!("'{text}' is not a valid network: write one as in 192.0.2.0/24, public or any")
         }),
     }
 }
 
-/// Parses the arguments of `target`: a list of addresses or one CNAME target.
-pub(super) fn parse_target(texts: &[&str]) -> Result<PublishTarget, String> {
+/// Parses the arguments of `target`: a list of addresses or one CNAME target. If they refer to the
+/// public address, the substitute is empty and they are returned beside it.
+pub(super) fn parse_target(
+    texts: &[&str],
+) -> Result<(SubstituteTarget, Vec<AddressTarget>), String> {
     let addresses: Result<Vec<IpAddr>, _> = texts.iter().map(|text| text.parse()).collect();
     match (addresses, texts) {
-        (Ok(addresses), _) => Ok(PublishTarget::Addresses(addresses)),
+        (Ok(addresses), _) => Ok((SubstituteTarget::Addresses(addresses), Vec::new())),
         _ if let Ok(targets) = texts.iter().map(|text| text.parse()).collect() => {
-            Ok(PublishTarget::Public(targets))
+            Ok((SubstituteTarget::Addresses(Vec::new()), targets))
         }
         (Err(_), [name]) => hostname(name)
-            .map(PublishTarget::Alias)
+            .map(|name| (SubstituteTarget::Alias(name), Vec::new()))
             .ok_or_else(|| format!("'{name}' is neither an address nor a name")),
         _ => Err("write addresses, or one name".to_owned()),
     }
 }
 
 /// Parses the value of `max_delete`: a percentage or a count.
-pub(super) fn delete_limit(text: &str) -> Result<PublishDeleteLimit, String> {
+pub(super) fn delete_limit(text: &str) -> Result<DeletionLimit, String> {
     let limit = match text.strip_suffix('%') {
         Some(share) => {
             let share = share.parse().ok().filter(|share| *share <= 100);
-            share.map(PublishDeleteLimit::Share)
+            share.map(DeletionLimit::Share)
         }
-        None => text.parse().ok().map(PublishDeleteLimit::Count),
+        None => text.parse().ok().map(DeletionLimit::Count),
     };
     limit.ok_or_else(|| {
         format!("invalid max_delete: {text} (a percentage such as 50%, or a number)")
     })
 }
 
-pub(super) fn parse_adopt(texts: &[&str]) -> Result<PublishAdopt, String> {
+pub(super) fn parse_adopt(texts: &[&str]) -> Result<AdoptionRule, String> {
     match texts {
-        ["external-dns-docker", owner] => Ok(PublishAdopt::ExternalDnsDocker((*owner).to_owned())),
+        ["external-dns-docker", owner] => Ok(AdoptionRule {
+            program: ForeignPublisher::ExternalDnsDocker,
+            owner: (*owner).to_owned(),
+        }),
         ["external-dns", owner, affixes @ ..] if affixes.len() <= 3 => {
             let affix = |index: usize| affixes.get(index).copied().unwrap_or_default().to_owned();
-            let affixes = [affix(0), affix(1), affix(2)];
-            if !affixes[0].is_empty() && !affixes[1].is_empty() {
+            let affixes = OwnershipAffixes {
+                prefix: affix(0),
+                suffix: affix(1),
+                wildcard: affix(2),
+            };
+            if !affixes.prefix.is_empty() && !affixes.suffix.is_empty() {
                 return Err(
                     "external-dns has a prefix or a suffix, not both: write \"\" for the \
                             other one"
                         .to_owned(),
                 );
             }
-            Ok(PublishAdopt::ExternalDns {
+            Ok(AdoptionRule {
+                program: ForeignPublisher::ExternalDns(affixes),
                 owner: (*owner).to_owned(),
-                affixes,
             })
         }
         _ => Err(

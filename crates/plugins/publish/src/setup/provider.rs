@@ -2,20 +2,23 @@
 
 use std::net::IpAddr;
 
-use portolan_proto::Name;
-
-use super::Publish;
-use super::PublishDomain;
-use super::PublishOwnership;
-use super::PublishProvider;
-use super::PublishUrl;
-use super::read;
-use super::read_all;
-use super::values;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::key::DEFAULT_PORT;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::words::ArgumentCursor;
+use portolan_proto::Name;
+
+use super::DeferredProperties;
+use super::read;
+use super::read_all;
+use super::values;
+use crate::plan::DomainFilter;
+use crate::plan::OwnershipMode;
+use crate::settings::ApiEndpoint;
+use crate::settings::Publish;
+use crate::settings::PublishProvider;
+use crate::web::cloudflare;
+use crate::web::gandi;
 
 /// The port of DNS over TLS (RFC 9103 §7.3).
 const TLS_PORT: u16 = 853;
@@ -24,16 +27,6 @@ const TLS_PORT: u16 = 853;
 const TYPE_PLACEHOLDER: &str = "%{record_type}";
 
 impl PublishProvider {
-    /// Returns the provider's name as written in the configuration.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Rfc2136 => "rfc2136",
-            Self::Cloudflare => "cloudflare",
-            Self::Gandi => "gandi",
-            Self::Webhook => "webhook",
-        }
-    }
-
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut all = [Self::Rfc2136, Self::Cloudflare, Self::Gandi, Self::Webhook].into_iter();
         all.find(|provider| provider.name() == text).ok_or_else(|| {
@@ -41,12 +34,21 @@ impl PublishProvider {
         })
     }
 
-    /// Sets this provider and its defaults on a publisher.
+    /// Sets this provider and its defaults and limits on a publisher.
     pub(super) fn apply_to(self, publish: &mut Publish) {
         publish.provider = self;
         publish.name = self.name().to_owned();
-        if self == Self::Cloudflare {
-            publish.ownership = PublishOwnership::Comment;
+        let plan = &mut publish.plan;
+        match self {
+            Self::Cloudflare => {
+                (plan.min_ttl, plan.max_ttl) = cloudflare::TTL_LIMITS;
+                plan.ownership = OwnershipMode::Comment;
+                plan.proxied = Some(Vec::new());
+                plan.has_apex_alias = true;
+            }
+            Self::Gandi => (plan.min_ttl, plan.max_ttl) = gandi::TTL_LIMITS,
+            Self::Webhook => plan.has_provider_specific = true,
+            Self::Rfc2136 => {}
         }
     }
 
@@ -122,14 +124,15 @@ pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &DirectiveScope<'_>,
     publish: &mut Publish,
+    pending: &mut DeferredProperties,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "ownership" => {
-            publish.ownership = read(words, |text| parse_ownership(text, publish.provider))?
+            publish.plan.ownership = read(words, |text| parse_ownership(text, publish.provider))?
         }
-        "txt_prefix" => publish.txt_label = read(words, parse_txt_prefix)?,
-        "txt_wildcard" => publish.txt_wildcard = read(words, parse_label)?,
-        "txt_suffix" => publish.txt_suffix = Some(read(words, parse_txt_suffix)?),
+        "txt_prefix" => pending.txt_label = Some(read(words, parse_txt_prefix)?),
+        "txt_wildcard" => pending.txt_wildcard = Some(read(words, parse_label)?),
+        "txt_suffix" => pending.txt_suffix = Some(read(words, parse_txt_suffix)?),
         "tls" => {
             publish.tls = true;
             publish.authorities = words.take().map(|file| scope.path(&file.text));
@@ -149,12 +152,20 @@ pub(super) fn read_property(
                 break;
             }
         },
-        "proxied" if words.remaining() == 0 => publish.proxied.push(PublishDomain {
-            name: Name::root(),
-            is_below: false,
-        }),
+        "proxied" if words.remaining() == 0 => {
+            publish
+                .plan
+                .proxied
+                .get_or_insert_default()
+                .push(DomainFilter {
+                    name: Name::root(),
+                    is_below: false,
+                })
+        }
         "proxied" => publish
+            .plan
             .proxied
+            .get_or_insert_default()
             .extend(read_all(words, values::parse_domain)?),
         "comment" => publish.comment.clone_from(&words.expect()?.text),
         "sharing_id" => publish.sharing_id = Some(read(words, parse_label)?),
@@ -164,7 +175,7 @@ pub(super) fn read_property(
 }
 
 /// Parses an HTTP or HTTPS URL. Returns `None` if it is invalid or contains a user or query.
-fn parse_url(text: &str) -> Option<PublishUrl> {
+fn parse_url(text: &str) -> Option<ApiEndpoint> {
     let (is_encrypted, port, rest) = match text.split_once("://")? {
         ("https", rest) => (true, 443, rest),
         ("http", rest) => (false, 80, rest),
@@ -175,7 +186,7 @@ fn parse_url(text: &str) -> Option<PublishUrl> {
     let address = server.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
     let server = values::parse_server(address.unwrap_or(server), port).ok()?;
     let path = path.trim_end_matches('/').to_owned();
-    rest.bytes().all(is_plain).then_some(PublishUrl {
+    rest.bytes().all(is_plain).then_some(ApiEndpoint {
         is_encrypted,
         server,
         path,
@@ -183,12 +194,12 @@ fn parse_url(text: &str) -> Option<PublishUrl> {
 }
 
 /// Parses the value of `ownership` and checks that the provider supports it.
-fn parse_ownership(text: &str, provider: PublishProvider) -> Result<PublishOwnership, String> {
+fn parse_ownership(text: &str, provider: PublishProvider) -> Result<OwnershipMode, String> {
     provider.check_property(&format!("ownership {text}"))?;
     match text {
-        "txt" => Ok(PublishOwnership::Txt),
-        "comment" => Ok(PublishOwnership::Comment),
-        "none" => Ok(PublishOwnership::None),
+        "txt" => Ok(OwnershipMode::Txt),
+        "comment" => Ok(OwnershipMode::Comment),
+        "none" => Ok(OwnershipMode::None),
         _ => Err(format!("invalid ownership: {text} (txt, comment or none)")),
     }
 }

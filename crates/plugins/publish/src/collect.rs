@@ -6,90 +6,64 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use portolan_config::ServerBlock;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
-use portolan_publish::SOURCE_GRACE;
-use portolan_publish::names_not_gathered;
 use portolan_table::DesiredBySource;
 use portolan_table::DesiredRecord;
+use portolan_table::DesiredState;
 use portolan_table::FeedSubscription;
 use portolan_table::Precedence;
 use portolan_table::RecordRow;
 use portolan_table::RecordSource as Origin;
-use portolan_target::AddressTarget;
+use portolan_table::SourceFeed;
 use tokio::sync::Notify;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::source::PublishInput;
-use crate::source::RunningSource;
+use crate::report::problems::SOURCE_GRACE;
+use crate::report::problems::names_not_gathered;
 
 /// The task that merges the records of all of a block's sources into its desired state.
-pub(crate) struct DesiredCollector {
+pub struct DesiredCollector {
     /// The block's primary source, which receives the merged records.
-    lead: PublishInput,
+    pub lead: PublishInput,
     /// The sources, in lookup order.
-    sources: Vec<PublishInput>,
+    pub sources: Vec<PublishInput>,
     /// For each source, whether it has loaded completely.
-    complete: Vec<watch::Receiver<bool>>,
+    pub complete: Vec<watch::Receiver<bool>>,
     /// The zones of the block.
-    zones: Vec<Name>,
+    pub zones: Vec<Name>,
     /// The name and configured zones of each publisher with `names all`.
-    publishers: Vec<(Arc<str>, Vec<Name>)>,
+    pub publishers: Vec<(Arc<str>, Vec<Name>)>,
     /// Whether the names in Traefik's files point to `wan`.
-    traefik_is_wan: bool,
+    pub traefik_is_wan: bool,
+}
+
+/// One source's input to the collector that merges a block's names for its publishers.
+#[derive(Clone, Default)]
+pub struct PublishInput {
+    /// The feed of the source's rows, for sources that produce no desired records themselves.
+    pub feed: SourceFeed,
+    /// Whether all the source's files have been read or all its Kubernetes kinds listed. `None` for
+    /// other sources.
+    pub is_complete: Option<watch::Receiver<bool>>,
+    /// The source's own desired records.
+    pub own: DesiredState,
+    /// The merged desired records of the whole block, if this is its primary source. They survive a
+    /// reload with the source.
+    pub collected: DesiredState,
+    /// Whether `collected` has been filled for the active configuration.
+    pub is_collected: watch::Sender<bool>,
 }
 
 /// The delay that batches changes into one merge.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
-/// Returns the source that holds the block's desired state: the one shared with a cluster,
-/// otherwise the first that has one.
-pub(crate) fn primary_source<'a>(sources: &[&'a RunningSource]) -> Option<&'a RunningSource> {
-    sources
-        .iter()
-        .copied()
-        .filter(|it| it.desired().is_some())
-        .min_by_key(|it| it.election().is_none())
-}
-
 impl DesiredCollector {
-    /// Creates the collector for a block with these sources. Returns `None` if none of them
-    /// provides input for publishers.
-    pub(crate) fn new(block: &ServerBlock, sources: &[&RunningSource]) -> Option<Self> {
-        let loads = sources.iter().flat_map(|it| it.loads());
-        let takes_all = block.publish.iter().any(|it| it.all_names);
-        let files = sources
-            .iter()
-            .filter(|it| takes_all || it.kubernetes().is_some())
-            .filter_map(|it| it.publish_input()?.is_complete.clone());
-        let publishers = block.publish.iter().filter(|it| it.all_names);
-        Some(Self {
-            lead: primary_source(sources)?.publish_input()?.clone(),
-            sources: sources
-                .iter()
-                .filter_map(|it| it.publish_input().cloned())
-                .collect(),
-            complete: loads
-                .map(|load| load.is_complete.clone())
-                .chain(files)
-                .collect(),
-            zones: block.zones().cloned().collect(),
-            traefik_is_wan: block
-                .traefik_externals
-                .iter()
-                .any(|it| it.host.public.contains(&AddressTarget::Wan)),
-            publishers: publishers
-                .map(|it| (it.name.as_str().into(), it.zones.clone()))
-                .collect(),
-        })
-    }
-
     /// Returns a receiver for whether the first merge has finished.
-    pub(crate) fn is_collected(&self) -> watch::Receiver<bool> {
+    pub fn is_collected(&self) -> watch::Receiver<bool> {
         self.lead.is_collected.subscribe()
     }
 
@@ -124,10 +98,10 @@ impl DesiredCollector {
             let merged = self.merge(&layers.collect::<Vec<_>>());
             // Check under the flag's lock, so that a cancelled collector cannot overwrite its
             // successor's result.
-            self.lead.is_collected.send_modify(|is_gathered| {
+            self.lead.is_collected.send_modify(|is_collected| {
                 if !stop.is_cancelled() {
                     self.lead.collected.replace(merged);
-                    *is_gathered = true;
+                    *is_collected = true;
                 }
             });
             tokio::select! {

@@ -3,54 +3,58 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use portolan_console::PublicationItem;
-use portolan_console::PublishFailure;
-use portolan_console::PublishState;
-use portolan_console::PublisherZoneStatus;
 use portolan_proto::Name;
-use portolan_publish::NameStatus;
-use portolan_publish::ReportKey;
-use portolan_publish::ZoneStatus;
-use portolan_publish::plan::NameState;
 use serde::Deserialize;
 use serde::Serialize;
 
 use super::Publishers;
 use super::RunningPublisher;
+use crate::explain::PublicationItem;
+use crate::explain::PublishFailure;
+use crate::explain::PublishState;
+use crate::explain::PublisherZoneStatus;
+use crate::plan::NameState;
+use crate::report::NameStatus;
+use crate::report::ReportKey;
+use crate::report::ZoneStatus;
 
 /// The state of one zone of a publisher, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct ZoneReport {
-    pub(crate) publisher: String,
-    pub(crate) zone: String,
+pub struct ZoneReport {
+    /// The publisher's name.
+    pub publisher: String,
+    /// The name of the zone.
+    pub zone: String,
     /// The time of the last successful synchronization.
-    pub(super) success: Option<String>,
+    pub success: Option<String>,
     /// The cluster member that publishes the zone, if it is not this one.
-    pub(super) elsewhere: Option<String>,
+    pub elsewhere: Option<String>,
     /// The current error, if any.
-    pub(super) failure: Option<String>,
+    pub failure: Option<String>,
     /// Advice on fixing the error.
-    pub(super) hint: Option<String>,
-    pub(super) names: Vec<NameReport>,
+    pub hint: Option<String>,
+    /// The names that are desired or skipped.
+    pub names: Vec<NameReport>,
 }
 
 /// The publishing state of one name, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]
-pub(super) struct NameReport {
-    pub(super) name: String,
+pub struct NameReport {
+    /// The domain name.
+    pub name: String,
     /// The state as one word, such as `published` or `held`.
-    pub(super) state: String,
+    pub state: String,
     /// The time at which the name entered this state.
-    pub(super) since: String,
+    pub since: String,
     /// The reason why the name is not published.
-    pub(super) why: Option<String>,
+    pub why: Option<String>,
     /// The sources that request the name.
-    pub(super) sources: Vec<String>,
+    pub sources: Vec<String>,
 }
 
 impl Publishers {
     /// Returns a report for each zone of each publisher, including all names.
-    pub(crate) fn zones(&self) -> Vec<ZoneReport> {
+    pub fn zones(&self) -> Vec<ZoneReport> {
         self.0
             .reports
             .all()
@@ -60,7 +64,7 @@ impl Publishers {
     }
 
     /// Returns a summary for each zone of each publisher.
-    pub(crate) fn summaries(&self) -> Vec<PublisherZoneStatus> {
+    pub fn summaries(&self) -> Vec<PublisherZoneStatus> {
         let reports = self.0.reports.all();
         let running = self.lock();
         let summaries = reports.iter().map(|((publisher, zone), report)| {
@@ -84,7 +88,7 @@ impl Publishers {
 
     /// Returns the state of a name in each publisher that has its zone or should publish it.
     /// `unwanted` is reported for a publisher from which no source requests the name.
-    pub(crate) fn explain(&self, name: &Name, unwanted: &PublishState) -> Vec<PublicationItem> {
+    pub fn explain(&self, name: &Name, unwanted: &PublishState) -> Vec<PublicationItem> {
         let text = name.to_string();
         let publication = |running: &RunningPublisher| {
             let state = self.publish_state(running, name)?;

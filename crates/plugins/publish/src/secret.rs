@@ -4,17 +4,17 @@ use std::fmt;
 use std::path::Path;
 use std::path::PathBuf;
 
-use portolan_proto::Name;
-use portolan_tsig::TsigAlgorithm;
-use portolan_tsig::TsigKey;
-
-use crate::directive::tsig;
-use crate::directive::tsig::key_file;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::token::Token;
 use portolan_corefile::words::ArgumentCursor;
+use portolan_proto::Name;
+use portolan_tsig::TsigAlgorithm;
+use portolan_tsig::TsigKey;
+use portolan_tsig::key_file;
+
+use crate::ownership::OwnershipKey;
 
 /// The TSIG key with which a publisher signs its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,24 +26,20 @@ pub struct PublishKey {
 }
 
 /// The name and algorithm of a TSIG key, without its secret.
-pub(super) struct KeyIdentity {
-    pub(super) name: Name,
-    pub(super) algorithm: TsigAlgorithm,
+pub(crate) struct KeyIdentity {
+    pub(crate) name: Name,
+    pub(crate) algorithm: TsigAlgorithm,
 }
-
-/// The AES key with which external-dns encrypts its ownership records. Redacted in `Debug` output.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct AdoptKey(Vec<u8>);
 
 /// An API token for Cloudflare or Gandi. Redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct PublishToken {
-    secret: String,
+pub struct ApiToken {
+    pub(crate) secret: String,
     /// The file that contains the token, or `None` if it came from an environment variable.
     file: Option<PathBuf>,
 }
 
-impl PublishToken {
+impl ApiToken {
     /// Returns the token as of the time the configuration was loaded.
     pub fn secret(&self) -> &str {
         &self.secret
@@ -55,39 +51,9 @@ impl PublishToken {
     }
 }
 
-impl fmt::Debug for PublishToken {
+impl fmt::Debug for ApiToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PublishToken(..)")
-    }
-}
-
-impl AdoptKey {
-    /// Reads the key from a file, which must contain 32 bytes, raw or in base64.
-    pub(super) fn read(path: &Path) -> Result<Self, String> {
-        let text = key_file::read_text(path);
-        let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-        let octets = text.trim().as_bytes().to_vec();
-        let decoded = text.trim().replace('-', "+").replace('_', "/");
-        let is_key =
-            octets.len() == 32 || tsig::decode_secret(&decoded).is_some_and(|it| it.len() == 32);
-        match is_key {
-            true => Ok(Self(octets)),
-            false => Err(format!(
-                "{}: an AES key must be 32 bytes, raw or in base64",
-                path.display()
-            )),
-        }
-    }
-
-    /// Returns the contents of the key file without surrounding whitespace.
-    pub fn octets(&self) -> &[u8] {
-        &self.0
-    }
-}
-
-impl fmt::Debug for AdoptKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("AdoptKey(…)")
+        f.write_str("ApiToken(..)")
     }
 }
 
@@ -102,12 +68,20 @@ impl PublishKey {
     }
 }
 
+/// Reads the key for encrypted ownership records from a file.
+pub(crate) fn read_ownership_key(path: &Path) -> Result<OwnershipKey, String> {
+    let file_name = path.display();
+    let text = key_file::read_text(path).map_err(|error| format!("{file_name}: {error}"))?;
+    OwnershipKey::new(text.trim().as_bytes())
+        .map_err(|_| format!("{file_name}: an AES key must be 32 bytes, raw or in base64"))
+}
+
 /// Reads `NAME [ALGORITHM]`.
-pub(super) fn read_key_identity(
+pub(crate) fn read_key_identity(
     words: &mut ArgumentCursor<'_>,
 ) -> Result<KeyIdentity, ConfigError> {
     let name = words.expect()?;
-    let parsed = tsig::parse_key_name(&name.text);
+    let parsed = key_file::parse_key_name(&name.text);
     let parsed = parsed.ok_or_else(|| words.error("the key name is not a valid domain name"))?;
     let algorithm = words.take().map(|token| {
         let algorithm = token.text.parse::<TsigAlgorithm>();
@@ -121,7 +95,7 @@ pub(super) fn read_key_identity(
 
 /// Loads a publisher's TSIG key from a file or an environment variable. Warns and returns `None` if
 /// no key is configured.
-pub(super) fn publisher_key(
+pub(crate) fn publisher_key(
     scope: &mut DirectiveScope<'_>,
     directive: &RawDirective,
     publisher: &str,
@@ -157,7 +131,7 @@ pub(super) fn publisher_key(
         error(&token, message)
     };
     let text = text.ok_or_else(missing)?;
-    let secret = tsig::decode_secret(text.trim()).ok_or_else(|| {
+    let secret = key_file::decode_secret(text.trim()).ok_or_else(|| {
         error(
             &token,
             format!("the variable {variable} does not contain a valid base64 secret"),
@@ -171,13 +145,13 @@ pub(super) fn publisher_key(
 
 /// Loads a publisher's API token from a file, from the publisher's own environment variable, or
 /// from `provider_variable`, in that order.
-pub(super) fn publisher_token(
+pub(crate) fn publisher_token(
     scope: &mut DirectiveScope<'_>,
     directive: &RawDirective,
     publisher: &str,
     provider_variable: &str,
     file: Option<Token>,
-) -> Result<PublishToken, ConfigError> {
+) -> Result<ApiToken, ConfigError> {
     let (plugin, at) = (
         scope.plugin.name(),
         file.as_ref().unwrap_or(&directive.name),
@@ -205,7 +179,7 @@ pub(super) fn publisher_token(
     let secret = bare_token(&text.map_err(error)?);
     let message = "the token is empty, or more than one word: give only the token";
     let secret = secret.ok_or_else(|| error(message.to_owned()))?;
-    Ok(PublishToken { secret, file })
+    Ok(ApiToken { secret, file })
 }
 
 /// Trims a token. Returns `None` unless the result is a single word of printable ASCII.
@@ -224,10 +198,10 @@ fn secret_variable_name(publisher: &str) -> String {
 
 /// Reads a TSIG key from a file that contains either a bare base64 secret, which needs `named`, or
 /// `tsig-keygen` output. Errors never include the secret.
-pub(super) fn read_key_file(path: &Path, named: Option<KeyIdentity>) -> Result<TsigKey, String> {
+pub(crate) fn read_key_file(path: &Path, named: Option<KeyIdentity>) -> Result<TsigKey, String> {
     let file_name = path.display();
     let text = key_file::read_text(path).map_err(|error| format!("{file_name}: {error}"))?;
-    if let Some(secret) = tsig::decode_secret(text.trim()) {
+    if let Some(secret) = key_file::decode_secret(text.trim()) {
         let named = named.ok_or_else(|| {
             format!("{file_name} contains only a secret: write 'key NAME' with the name of the key")
         })?;

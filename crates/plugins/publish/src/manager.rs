@@ -1,0 +1,329 @@
+//! Starts, replaces and stops the publishers of a configuration.
+
+mod routes;
+mod status;
+mod takeover;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::OnceLock;
+use std::sync::PoisonError;
+
+use portolan_proto::Name;
+use portolan_table::DesiredBySource;
+use portolan_table::DesiredState;
+use portolan_table::LayerId;
+use portolan_table::PublisherElection;
+use portolan_wan::WanMonitor;
+use prometheus::Registry;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+pub use self::routes::routes;
+pub use self::status::NameReport;
+pub use self::status::ZoneReport;
+use crate::collect::DesiredCollector;
+use crate::metrics::PublishFamilies;
+use crate::provider::Provider;
+use crate::publisher::ChangeCallback;
+use crate::publisher::Publisher;
+use crate::publisher::RunResult;
+use crate::publisher::TakeoverHandle;
+use crate::report::PublishReports;
+use crate::rfc2136::Rfc2136Provider;
+use crate::settings::Publish;
+use crate::web::HttpProvider;
+
+/// The manager of all running publishers, kept across reloads. Clones share their state.
+#[derive(Clone)]
+pub struct Publishers(Arc<PublishersState>);
+
+/// The state shared by all clones of `Publishers`.
+struct PublishersState {
+    /// The publishers' reports on their zones and names.
+    reports: PublishReports,
+    /// The registry for the metrics, which are registered when the first publisher is created.
+    registry: Registry,
+    /// The publishing metrics, or `None` inside if registration failed.
+    families: OnceLock<Option<PublishFamilies>>,
+    on_change: Arc<ChangeCallback>,
+    wan: WanMonitor,
+    running: Mutex<Vec<RunningPublisher>>,
+    /// Cancels the collectors of the active configuration.
+    collectors_stop: Mutex<CancellationToken>,
+    tasks: TaskTracker,
+    /// Cancels all publishers and collectors.
+    stop: CancellationToken,
+}
+
+/// A publisher that a configuration requests, before it is started.
+pub struct PlannedPublisher {
+    /// The publisher's settings.
+    pub directive: Publish,
+    /// The layer of the source whose names are published.
+    pub layer: LayerId,
+    /// The desired records of that source.
+    pub desired: DesiredState,
+    /// The leader election among cluster members, if the block is clustered.
+    pub election: Option<PublisherElection>,
+    /// For each source of the block, whether it has loaded completely.
+    pub complete: Vec<watch::Receiver<bool>>,
+    /// The collector of the block's names. Only the block's first publisher carries it.
+    pub collector: Option<DesiredCollector>,
+}
+
+/// A running publisher and the handles to control it.
+struct RunningPublisher {
+    directive: Publish,
+    /// The layer of the source whose names are published.
+    layer: LayerId,
+    /// The desired records of that source.
+    wanted: watch::Receiver<DesiredBySource>,
+    /// Counts the operator's confirmations of deletions above `max_delete`.
+    confirmed: watch::Sender<u64>,
+    takeovers: TakeoverHandle,
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+impl Publishers {
+    /// Creates a manager without publishers. `on_change` receives a zone and the names that a
+    /// publisher has changed in it, so that cached answers can be invalidated.
+    pub fn new(
+        registry: &Registry,
+        on_change: impl Fn(&Name, &[&Name]) + Send + Sync + 'static,
+        wan: &WanMonitor,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Self {
+        Self(Arc::new(PublishersState {
+            reports: PublishReports::default(),
+            registry: registry.clone(),
+            families: OnceLock::new(),
+            on_change: Arc::new(on_change),
+            wan: wan.clone(),
+            running: Mutex::default(),
+            collectors_stop: Mutex::default(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        }))
+    }
+
+    /// Replaces the set of publishers. Unchanged ones keep running.
+    pub fn replace(&self, mut planned: Vec<PlannedPublisher>) {
+        self.replace_collectors(planned.iter_mut().filter_map(|it| it.collector.take()));
+        let mut running = self.lock();
+        let (mut kept, mut new) = (Vec::new(), Vec::new());
+        for planned in planned {
+            match running.iter().position(|running| running.matches(&planned)) {
+                Some(index) => kept.push(running.swap_remove(index)),
+                None => new.push(planned),
+            }
+        }
+        let ended = std::mem::replace(&mut *running, kept);
+        for ended in &ended {
+            ended.stop.cancel();
+        }
+        if new.is_empty() {
+            return;
+        }
+        // A stopped publisher of the same name may still be running, so new ones wait for it.
+        let (over, is_over) = watch::channel(ended.is_empty());
+        self.0.tasks.spawn(async move {
+            for ended in ended {
+                drop(ended.task.await);
+            }
+            over.send_replace(true);
+        });
+        for planned in new {
+            let is_over = is_over.clone();
+            running.extend(match HttpProvider::new(&planned.directive, &self.0.tasks) {
+                Some(web) => self.start(web, planned, is_over),
+                None => self.start(
+                    Rfc2136Provider::new(planned.directive.clone()),
+                    planned,
+                    is_over,
+                ),
+            });
+        }
+    }
+
+    /// Stops the current collectors and starts the given ones.
+    pub fn replace_collectors(&self, collectors: impl IntoIterator<Item = DesiredCollector>) {
+        let mut stop = self
+            .0
+            .collectors_stop
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        std::mem::replace(&mut *stop, self.0.stop.child_token()).cancel();
+        for collector in collectors {
+            collector.spawn(&self.0.tasks, stop.clone());
+        }
+    }
+
+    /// Runs one cycle of a publisher. If `desired` is `None`, withdraws all records that it owns.
+    pub async fn run_once(
+        &self,
+        directive: &Publish,
+        desired: Option<&DesiredState>,
+        take_over: BTreeSet<Name>,
+    ) -> RunResult {
+        match HttpProvider::new(directive, &self.0.tasks) {
+            Some(web) => Box::pin(self.run_once_with(web, directive, desired, take_over)).await,
+            None => {
+                Box::pin(self.run_once_with(
+                    Rfc2136Provider::new(directive.clone()),
+                    directive,
+                    desired,
+                    take_over,
+                ))
+                .await
+            }
+        }
+    }
+
+    /// Runs one cycle of a publisher against `provider`.
+    async fn run_once_with(
+        &self,
+        provider: impl Provider,
+        directive: &Publish,
+        desired: Option<&DesiredState>,
+        take_over: BTreeSet<Name>,
+    ) -> RunResult {
+        match self.publisher(provider, directive, &desired.cloned().unwrap_or_default()) {
+            Some(mut publisher) if desired.is_some() => {
+                publisher.take_over(take_over);
+                publisher.once().await
+            }
+            Some(publisher) => publisher.withdraw().await,
+            None => RunResult::Failed,
+        }
+    }
+
+    /// Creates a publisher without starting it. Returns `None` if its metrics cannot be registered.
+    fn publisher<P: Provider>(
+        &self,
+        provider: P,
+        directive: &Publish,
+        desired: &DesiredState,
+    ) -> Option<Publisher<P>> {
+        let families = self.0.families.get_or_init(|| {
+            let families = PublishFamilies::register(&self.0.registry);
+            // Registration should not fail: a test checks that our metric names are distinct.
+            families
+                .inspect_err(
+                    |error| tracing::error!(plugin = "publish", %error, "cannot register metrics"),
+                )
+                .ok()
+        });
+        let on_change = Arc::clone(&self.0.on_change);
+        let mut publisher = Publisher::new(
+            directive.clone(),
+            provider,
+            desired.subscribe(),
+            self.0.reports.clone(),
+            families.clone()?,
+            Box::new(move |zone, names| on_change(zone, names)),
+        );
+        let (wan, name) = (self.0.wan.clone(), directive.name.clone());
+        publisher.follow_public(
+            wan.public(),
+            Box::new(move |zone, records| wan.update_records(&format!("{name} {zone}"), records)),
+        );
+        Some(publisher)
+    }
+
+    /// Spawns a publisher, which starts once `is_over` signals that its predecessors have stopped.
+    fn start(
+        &self,
+        provider: impl Provider,
+        planned: PlannedPublisher,
+        mut is_over: watch::Receiver<bool>,
+    ) -> Option<RunningPublisher> {
+        let PlannedPublisher {
+            directive,
+            layer,
+            desired,
+            election,
+            mut complete,
+            ..
+        } = planned;
+        let mut publisher = self.publisher(provider, &directive, &desired)?;
+        if let Some(election) = election {
+            publisher.join(election, &directive.job());
+        }
+        let wanted = desired.subscribe();
+        let takeovers = publisher.takeovers();
+        let (confirmed, confirmations) = watch::channel(0);
+        let stop = self.0.stop.child_token();
+        let work = async move {
+            drop(is_over.wait_for(|is_over| *is_over).await);
+            let complete = async move {
+                for source in &mut complete {
+                    if source.wait_for(|is_complete| *is_complete).await.is_err() {
+                        // A source that has stopped will never be complete.
+                        std::future::pending::<()>().await;
+                    }
+                }
+            };
+            // Keep the sender of the desired records alive while the publisher runs.
+            let _desired = desired;
+            publisher.run(complete, confirmations).await;
+        };
+        let work = stop.clone().run_until_cancelled_owned(work);
+        let task = self.0.tasks.spawn(async move {
+            Box::pin(work).await;
+        });
+        Some(RunningPublisher {
+            directive,
+            layer,
+            wanted,
+            confirmed,
+            takeovers,
+            stop,
+            task,
+        })
+    }
+
+    /// Confirms the deletions that a publisher is holding back. Returns whether the publisher
+    /// exists.
+    pub fn confirm(&self, publisher: &str) -> bool {
+        let running = self.lock();
+        let found = running.iter().find(|it| it.directive.name == publisher);
+        found
+            .map(|found| found.confirmed.send_modify(|count| *count += 1))
+            .is_some()
+    }
+
+    /// Returns whether every publisher has synchronized all its zones once, or is on standby.
+    fn are_ready(&self) -> bool {
+        let reports = self.0.reports.all();
+        let is_ready = |running: &RunningPublisher| {
+            let name = running.directive.name.as_str();
+            let mut own = reports.iter().filter(|((it, _), _)| **it == *name);
+            own.clone().count() >= running.directive.zones.len().max(1)
+                && own.all(|(_, it)| it.success.is_some() || it.elsewhere.is_some())
+        };
+        self.lock().iter().all(is_ready)
+    }
+
+    /// Locks the running publishers. Poisoning is ignored, because a panic cannot leave them
+    /// inconsistent.
+    fn lock(&self) -> MutexGuard<'_, Vec<RunningPublisher>> {
+        self.0
+            .running
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl RunningPublisher {
+    /// Returns whether this publisher has the same source and settings as `planned`.
+    fn matches(&self, planned: &PlannedPublisher) -> bool {
+        self.layer == planned.layer && self.directive == planned.directive
+    }
+}

@@ -1,0 +1,48 @@
+//! Taking over existing records at the request of the user.
+
+use std::time::Duration;
+
+use portolan_proto::Name;
+use tokio::time::Instant;
+use tokio::time::timeout_at;
+
+use super::Publishers;
+use super::RunningPublisher;
+use crate::explain::PublicationItem;
+use crate::explain::PublishState;
+
+/// The time that a request waits for the publishers. The command waits longer for its response.
+const TIMEOUT: Duration = Duration::from_secs(8);
+
+impl Publishers {
+    /// Takes over the records of a name in every publisher that should publish it, or just in
+    /// `only`, and returns the resulting state of the name in each.
+    pub async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<PublicationItem> {
+        let is_meant = |running: &&RunningPublisher| {
+            only.is_none_or(|only| only == running.directive.name)
+                && match self.publish_state(running, name) {
+                    None | Some(PublishState::Unwanted) => false,
+                    Some(PublishState::Skipped { state, .. }) => state != "outside",
+                    Some(_) => true,
+                }
+        };
+        let handle = |it: &RunningPublisher| (it.directive.name.clone(), it.takeovers.clone());
+        let meant: Vec<_> = self.lock().iter().filter(is_meant).map(handle).collect();
+        let (deadline, mut publications) = (Instant::now() + TIMEOUT, Vec::new());
+        for (publisher, takeovers) in meant {
+            let request = timeout_at(deadline, takeovers.request(name.clone()));
+            if request.await.is_ok() {
+                let all = self.explain(name, &PublishState::Unwanted).into_iter();
+                publications.extend(all.filter(|it| it.publisher == publisher));
+            } else {
+                publications.push(PublicationItem {
+                    text: format!("{publisher} has not finished within {TIMEOUT:?}."),
+                    remedy: Some("Check portolan status, and repeat the command.".to_owned()),
+                    state: "pending".to_owned(),
+                    publisher,
+                });
+            }
+        }
+        publications
+    }
+}
