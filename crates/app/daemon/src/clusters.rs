@@ -5,8 +5,6 @@
 //! address, advertised address and name) is unchanged. All other cluster settings are updated in
 //! place.
 
-mod translate;
-
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -22,8 +20,6 @@ use portolan_telemetry::readiness_gate::ReadinessGate;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-pub(crate) use self::translate::identity;
 
 /// A running cluster member and the configuration that it was requested with.
 #[derive(Clone, Debug)]
@@ -52,16 +48,29 @@ pub(crate) async fn add_member(
     let Some(directive) = &block.docker_cluster else {
         return Ok(());
     };
-    let Some(identity) = identity(directive) else {
+    let Some(wanted) = member_config(directive) else {
         return Ok(());
     };
     if running_member(directive, next).is_none() {
-        let running = RunningMember::reuse_or_start(identity, directive, before, metrics).await;
+        let running = RunningMember::reuse_or_start(wanted, before, metrics).await;
         next.push(
             running.with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?,
         );
     }
     Ok(())
+}
+
+/// Returns the part of the member's configuration that identifies it across reloads, or `None` if
+/// clustering is disabled.
+pub(crate) fn identity(directive: &DockerCluster) -> Option<cluster::ClusterConfig> {
+    member_config(directive).map(|config| config.identity())
+}
+
+fn member_config(directive: &DockerCluster) -> Option<cluster::ClusterConfig> {
+    let host_ips = &directive.docker.host.addresses;
+    directive
+        .cluster
+        .member(portolan_server::host_name, host_ips)
 }
 
 /// Returns the running member for a directive, or `None` if the directive has no clustering or its
@@ -77,15 +86,14 @@ pub(crate) fn running_member<'a>(
 }
 
 impl RunningMember {
-    /// Reuses the member in `before` that has this identity, or starts a new one. Fails if a
+    /// Reuses the member in `before` that has the same identity, or starts a new one. Fails if a
     /// different member is bound to the same port.
     async fn reuse_or_start(
-        identity: cluster::ClusterConfig,
-        directive: &DockerCluster,
+        wanted: cluster::ClusterConfig,
         before: &[Self],
         metrics: &cluster::ClusterMetrics,
     ) -> anyhow::Result<Self> {
-        let wanted = translate::member_config(directive);
+        let identity = wanted.identity();
         let settings = wanted.settings.clone();
         let kept = before.iter().find(|running| running.identity == identity);
         let cluster = match kept {

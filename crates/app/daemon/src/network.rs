@@ -4,8 +4,6 @@
 //! The interfaces are polled every second. A poll takes about 100 µs, cannot miss a notification,
 //! and works the same in every kind of container.
 
-mod lost;
-
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,6 +12,7 @@ use ipnet::IpNet;
 use portolan_config::BindTarget;
 use portolan_config::ValidatedConfig;
 use portolan_docker::HostIps;
+use portolan_docker::LostAddresses;
 use portolan_forward::HostInterfaceAddress;
 use portolan_forward::NeighborNetworks;
 use portolan_server::HostNetworks;
@@ -23,7 +22,6 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::lost::LostAddresses;
 use crate::addresses;
 
 /// A handle to the current addresses and networks of this host. Clones share their state.

@@ -3,7 +3,6 @@
 mod context;
 mod directive;
 mod docker_cluster;
-mod host_ips;
 mod hosts;
 mod identity;
 mod inspector;

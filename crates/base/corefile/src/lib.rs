@@ -27,6 +27,7 @@ pub mod position;
 pub mod scope;
 pub mod secret_file;
 pub mod secrets;
+pub mod setting;
 pub mod size;
 pub mod suggestion;
 pub mod token;

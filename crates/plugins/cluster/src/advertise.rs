@@ -15,6 +15,7 @@ use std::path::Path;
 use portolan_proto::is_documentation;
 use portolan_proto::is_private;
 
+use crate::config::ClusterAddress;
 use crate::config::ClusterConfig;
 use crate::interfaces::LocalInterface;
 use crate::interfaces::interfaces;
@@ -49,7 +50,7 @@ pub struct AdvertiseError {
 struct AdvertiseInputs {
     bind: SocketAddr,
     /// The configured address to advertise, with an optional port.
-    configured: Option<(IpAddr, Option<u16>)>,
+    configured: Option<ClusterAddress>,
     /// The addresses that this member's names point to.
     host_ips: Vec<IpAddr>,
     /// The addresses of this machine.
@@ -190,7 +191,7 @@ fn is_public(address: IpAddr) -> bool {
 impl AdvertiseInputs {
     /// Returns the address if it can be determined without resolving seeds.
     fn without_seeds(&self) -> Option<Result<AdvertisedAddress, AdvertiseError>> {
-        if let Some((ip, port)) = self.configured {
+        if let Some(ClusterAddress { address: ip, port }) = self.configured {
             if ip.is_unspecified() {
                 return Some(Err(AdvertiseError {
                     reason: "the advertised address cannot be 0.0.0.0 or ::",

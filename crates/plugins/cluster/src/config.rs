@@ -18,7 +18,7 @@ pub struct ClusterConfig {
     /// The UDP and TCP address that the membership protocol binds.
     pub bind: SocketAddr,
     /// The configured address at which others reach this member, with an optional port.
-    pub advertise: Option<(IpAddr, Option<u16>)>,
+    pub advertise: Option<ClusterAddress>,
     /// The configured addresses that this member's names point to. They are candidates for the
     /// advertised address.
     pub host_ips: Vec<IpAddr>,
@@ -32,6 +32,28 @@ pub struct ClusterConfig {
     pub settings: ClusterSettings,
 }
 
+impl ClusterConfig {
+    /// Returns the part of the configuration by which a reload recognizes a running member.
+    #[must_use]
+    pub fn identity(&self) -> Self {
+        Self {
+            settings: ClusterSettings::default(),
+            // The host addresses may change on reload without changing the advertised address.
+            host_ips: Vec::new(),
+            ..self.clone()
+        }
+    }
+}
+
+/// The address that a member advertises to the other members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClusterAddress {
+    /// The IP address, which is not unspecified, multicast or broadcast.
+    pub address: IpAddr,
+    /// The port, or `None` for this member's cluster port.
+    pub port: Option<u16>,
+}
+
 /// The cluster settings that can change without a restart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterSettings {
@@ -39,7 +61,7 @@ pub struct ClusterSettings {
     pub seeds: Vec<Seed>,
     /// The encryption keys: the first encrypts, and any of them decrypts. Empty means plaintext.
     /// Turning encryption on or off requires a restart.
-    pub secrets: Vec<GossipSecret>,
+    pub secrets: Vec<ClusterSecret>,
     /// The limits on the records of members.
     pub rules: ReplicationRules,
 }
@@ -71,11 +93,11 @@ pub struct ReplicationRules {
 }
 
 /// A cluster encryption key or the passphrase that it is derived from. `Debug` hides the value.
-#[derive(Clone, PartialEq, Eq)]
-pub enum GossipSecret {
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum ClusterSecret {
     /// A key of 16, 24 or 32 octets.
     Key(Vec<u8>),
-    /// A text that a key is derived from.
+    /// A text of 8 octets or more that a key is derived from.
     Passphrase(String),
 }
 
@@ -99,7 +121,7 @@ impl Default for ReplicationRules {
     }
 }
 
-impl fmt::Debug for GossipSecret {
+impl fmt::Debug for ClusterSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Key(_) => "Key(…)",

@@ -4,7 +4,7 @@ use std::num::NonZeroU32;
 
 use ring::pbkdf2;
 
-use crate::config::GossipSecret;
+use crate::config::ClusterSecret;
 
 /// The number of PBKDF2 iterations.
 const PBKDF2_ITERATIONS: NonZeroU32 = NonZeroU32::new(210_000).expect("not zero");
@@ -16,10 +16,10 @@ const SALT: &[u8] = b"portolan/cluster/1";
 const KEY_LEN: usize = 32;
 
 /// Returns the key for a secret. Deriving one from a passphrase takes a good part of a second.
-pub(crate) fn key(secret: &GossipSecret) -> Vec<u8> {
+pub(crate) fn key(secret: &ClusterSecret) -> Vec<u8> {
     match secret {
-        GossipSecret::Key(key) => key.clone(),
-        GossipSecret::Passphrase(passphrase) => {
+        ClusterSecret::Key(key) => key.clone(),
+        ClusterSecret::Passphrase(passphrase) => {
             let mut key = vec![0; KEY_LEN];
             let hash = pbkdf2::PBKDF2_HMAC_SHA256;
             pbkdf2::derive(
@@ -40,12 +40,12 @@ mod tests {
 
     #[test]
     fn raw_key_is_used_unchanged() {
-        assert_eq!(key(&GossipSecret::Key(vec![7; 24])), [7; 24]);
+        assert_eq!(key(&ClusterSecret::Key(vec![7; 24])), [7; 24]);
     }
 
     #[test]
     fn a_passphrase_makes_the_same_key_at_each_member() {
-        let secret = GossipSecret::Passphrase("correct horse".to_owned());
+        let secret = ClusterSecret::Passphrase("correct horse".to_owned());
         let hex: String = key(&secret)
             .iter()
             .map(|octet| format!("{octet:02x}"))

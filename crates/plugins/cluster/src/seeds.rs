@@ -47,7 +47,7 @@ pub(crate) struct SeedLookup {
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum number of seeds that are resolved.
-const MAX_SEEDS: usize = 64;
+pub(crate) const MAX_SEEDS: usize = 64;
 
 /// Maximum number of addresses per seed.
 const MAX_ADDRESSES: usize = 256;

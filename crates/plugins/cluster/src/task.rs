@@ -29,8 +29,8 @@ use crate::advertise::AdvertisedAddress;
 use crate::attachment::AttachmentState;
 use crate::collisions::NameCollisionDetector;
 use crate::config::ClusterConfig;
+use crate::config::ClusterSecret;
 use crate::config::ClusterSettings;
-use crate::config::GossipSecret;
 use crate::discovery::DiscoveredPeer;
 use crate::gossip;
 use crate::gossip::DropCounts;
@@ -105,7 +105,7 @@ pub(crate) struct ClusterTask {
     /// The parameters for starting discovery.
     discovery: DiscoveryControl,
     /// The secrets from which the current keys are derived.
-    secrets: Vec<GossipSecret>,
+    secrets: Vec<ClusterSecret>,
     settings: watch::Receiver<ClusterSettings>,
     /// The progress of the initial join and sync.
     start: StartupProgress,
@@ -298,7 +298,7 @@ impl ClusterTask {
     }
 
     /// Replaces the keys if the secrets have changed.
-    async fn set_secrets(&mut self, secrets: Vec<GossipSecret>) {
+    async fn set_secrets(&mut self, secrets: Vec<ClusterSecret>) {
         if secrets == self.secrets {
             self.health.reporter.clear(problems::SECRET_NOT_APPLIED, "");
             return;
@@ -420,7 +420,7 @@ fn now() -> std::time::Instant {
 }
 
 /// Derives the keys of `secrets` on a blocking thread. Returns `None` if that task fails.
-async fn keys(secrets: Vec<GossipSecret>) -> Option<Vec<Vec<u8>>> {
+async fn keys(secrets: Vec<ClusterSecret>) -> Option<Vec<Vec<u8>>> {
     let derived = tokio::task::spawn_blocking(move || {
         let keys = secrets.iter().map(secret::key);
         keys.collect()

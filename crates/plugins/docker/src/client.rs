@@ -329,7 +329,7 @@ fn subscription_path(config: &DockerConfig) -> String {
         types.push("network");
         events.extend(["connect", "disconnect"]);
     }
-    if config.swarm {
+    if config.settings.swarm {
         types.extend(["service", "node"]);
         events.extend(["create", "update"]);
     }

@@ -137,7 +137,7 @@ impl DockerExplainer {
 
     /// Returns the last configured name label, for use in hints.
     pub fn label(&self) -> Option<&str> {
-        self.0.config.labels.last().map(String::as_str)
+        self.0.config.settings.labels.last().map(String::as_str)
     }
 
     /// Returns the remaining time for which a stopped container keeps its rows.
@@ -158,7 +158,7 @@ impl DockerExplainer {
     /// Returns a hint if the container suggests a source of names that is not enabled. Inspects
     /// nothing, because environment variables hold passwords.
     fn disabled_source_hint(&self, observed: &ObservedContainer) -> Option<ContainerMatch> {
-        let reason = if !self.0.config.nginx_proxy && is_nginx_proxy(&observed.image) {
+        let reason = if !self.0.config.settings.nginx_proxy && is_nginx_proxy(&observed.image) {
             MatchReason::VariablesNotRead
         } else if is_task(&observed.labels) && self.0.services.borrow().is_empty() {
             MatchReason::ServicesNotRead
@@ -233,7 +233,9 @@ fn match_container(
 ) -> Option<ContainerMatch> {
     let reason = match near_miss::source_label(name, observed, config) {
         Some(_) if !observed.is_alive() => MatchReason::Stopped,
-        Some(_) if config.healthy_only && is_unhealthy(observed.health) => MatchReason::Unhealthy,
+        Some(_) if config.settings.healthy_only && is_unhealthy(observed.health) => {
+            MatchReason::Unhealthy
+        }
         Some(_) if near_miss::lacks_address(observed, config) => MatchReason::NoAddress,
         Some(label) => MatchReason::Served(label),
         None => near_miss::near_miss_reason(name, observed, config)?,

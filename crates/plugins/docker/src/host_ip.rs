@@ -19,11 +19,19 @@ use system::HostAddressSnapshot;
 
 mod address;
 mod container;
+mod container_warning;
+mod follow;
+mod lost;
+mod problems;
 mod system;
 #[cfg(test)]
 mod tests;
 
-pub use container::container_owning_address;
+pub use container_warning::warn_of_container_address;
+pub use follow::AddressReporter;
+pub use follow::AddressRequester;
+pub use follow::HostContext;
+pub use lost::LostAddresses;
 
 /// The time for which an address may be missing before it is dropped or replaced by one of another
 /// interface. An address disappears briefly when its lease is renewed.
@@ -142,7 +150,7 @@ fn select_address(
 }
 
 /// Returns the name of the interface that has `address`, if it is a bridge of Docker or Podman.
-pub fn container_bridge(address: IpAddr) -> Option<String> {
+fn container_bridge(address: IpAddr) -> Option<String> {
     let interface = HostAddressSnapshot::read().find(address)?.interface.clone();
     is_container_bridge(&interface).then_some(interface)
 }

@@ -127,7 +127,7 @@ pub(crate) struct ContainerInventory {
 impl ContainerInventory {
     pub(crate) fn new(config: Arc<DockerConfig>) -> Self {
         let host_ips = config.host_ips.borrow().clone();
-        let unused_networks = UnusedNetworks::new(config.own_networks.as_deref());
+        let unused_networks = UnusedNetworks::new(config.settings.own_networks.as_deref());
         Self {
             services: ServiceInventory::new(&config),
             config,
@@ -225,11 +225,12 @@ impl ContainerInventory {
             host_ips: &self.host_ips,
             public: self
                 .config
-                .host_is_public
+                .settings
+                .host_is_public()
                 .then(|| *self.config.public.borrow()),
             container: own.unwrap_or_default(),
             is_local: matches!(self.config.endpoint, EngineEndpoint::Unix(_)),
-            allows_any_host: self.config.checks_anywhere,
+            allows_any_host: self.config.settings.checks_anywhere,
         };
         Some((check, reach))
     }

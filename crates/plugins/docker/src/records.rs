@@ -119,7 +119,7 @@ impl ContainerRecords {
             Some(LabelTarget::Public(targets)) => {
                 targets.contains(&portolan_target::AddressTarget::Wan)
             }
-            Some(LabelTarget::Host) | None => config.host_is_wan,
+            Some(LabelTarget::Host) | None => config.settings.host_is_wan(),
             Some(_) => false,
         }
     }
@@ -138,7 +138,7 @@ impl ContainerRecords {
         match self.target.as_deref() {
             Some(LabelTarget::Own(networks)) => Some(networks),
             Some(_) => None,
-            None => config.own_networks.as_deref(),
+            None => config.settings.own_networks.as_deref(),
         }
     }
 
@@ -272,9 +272,9 @@ impl ContainerRecords {
         config: &DockerConfig,
         host_ips: &[IpAddr],
     ) -> Vec<RecordRow> {
-        let ttl = self.ttl.unwrap_or(config.ttl);
+        let ttl = self.ttl.unwrap_or(config.settings.ttl);
         let data = self.data(host_ips);
-        if data.is_empty() && (config.host_is_public || self.public(config).is_some()) {
+        if data.is_empty() && (config.settings.host_is_public() || self.public(config).is_some()) {
             return names().map(RecordRow::placeholder).collect();
         }
         let mut rows = Vec::with_capacity(names().count() * data.len());
@@ -296,14 +296,14 @@ impl ContainerRecords {
         host_ips: &[IpAddr],
     ) -> Vec<RecordRow> {
         let named = names.find(|name| !name.is_wildcard());
-        let Some(name) = named.filter(|_| config.reverse) else {
+        let Some(name) = named.filter(|_| config.settings.reverse) else {
             return Vec::new();
         };
         let addresses = self.addresses(host_ips).iter();
         let rows = addresses.map(|&address| RecordRow {
             owner: Name::reverse(address),
             rdata: Rdata::Ptr(name.clone()),
-            ttl: self.ttl.unwrap_or(config.ttl),
+            ttl: self.ttl.unwrap_or(config.settings.ttl),
         });
         rows.collect()
     }
@@ -351,10 +351,8 @@ mod tests {
 
     #[test]
     fn reverse_records_lead_to_the_first_plain_name() {
-        let config = DockerConfig {
-            reverse: true,
-            ..config()
-        };
+        let mut config = config();
+        config.settings.reverse = true;
         let target = LabelTarget::Addresses(vec!["192.0.2.9".parse().unwrap()]);
         let label_request = request(&["*.example", "b.example", "c.example"], Some(target));
         assert_eq!(
@@ -366,10 +364,8 @@ mod tests {
 
     #[test]
     fn derived_names_get_ptr_records_only_without_an_explicit_name() {
-        let config = DockerConfig {
-            reverse: true,
-            ..config()
-        };
+        let mut config = config();
+        config.settings.reverse = true;
         for (written, expected) in [("a.example", 2), ("*.example", 4)] {
             let mut label_request = request(&[written, "b.example"], None);
             label_request.explicit_count = 1;
@@ -380,10 +376,8 @@ mod tests {
 
     #[test]
     fn without_a_name_or_an_address_there_are_no_rows() {
-        let config = DockerConfig {
-            reverse: true,
-            ..config()
-        };
+        let mut config = config();
+        config.settings.reverse = true;
         let alias = LabelTarget::Alias("proxy.example".parse().unwrap());
         let nowhere = LabelTarget::Addresses(Vec::new());
         let here = &host_ips()[..];

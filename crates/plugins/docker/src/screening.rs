@@ -26,7 +26,7 @@ enum TargetLocation {
 /// Parses what a container or service requests, and removes the names that are not allowed.
 pub(crate) fn read(facts: NamingInputs<'_>, config: &DockerConfig) -> LabelRequest {
     let mut request = labels::read(facts, config.label_options());
-    let zones = &config.allowed_zones;
+    let zones = &config.settings.allowed_zones;
     let destination = destination(request.target.as_ref(), config);
     let mut flagged = Vec::new();
     let mut keeps = |name: &Name, verdict: Option<ScreeningVerdict>| {
@@ -96,7 +96,7 @@ fn destination(target: Option<&LabelTarget>, config: &DockerConfig) -> TargetLoc
     };
     match target {
         Some(LabelTarget::Own(_)) => TargetLocation::Container,
-        None if config.own_networks.is_some() => TargetLocation::Container,
+        None if config.settings.own_networks.is_some() => TargetLocation::Container,
         None | Some(LabelTarget::Host) => TargetLocation::Host,
         Some(LabelTarget::Addresses(all)) if all.iter().all(is_host) => TargetLocation::Host,
         Some(LabelTarget::Public(all)) if all.iter().all(is_host_or_wan) => TargetLocation::Host,
@@ -139,7 +139,7 @@ mod tests {
             assert_eq!(served(&request(&labels, &config(""))), expected, "{target}");
         }
         let mut config = config("");
-        config.own_networks = Some(Vec::new());
+        config.settings.own_networks = Some(Vec::new());
         let request = request(&[("coredns.host.name", NAMES)], &config);
         assert_eq!(
             (served(&request).as_str(), request.explicit_count),
@@ -178,10 +178,9 @@ mod tests {
     fn config(zones: &str) -> DockerConfig {
         let (endpoint, host) = (EngineEndpoint::Unix("unused".into()), [192, 0, 2, 1].into());
         let zones = zones.split_whitespace();
-        DockerConfig {
-            allowed_zones: zones.map(|zone| zone.parse().unwrap()).collect(),
-            ..DockerConfig::new(LayerId(1), "m".into(), endpoint, vec![host])
-        }
+        let mut config = DockerConfig::new(LayerId(1), "m".into(), endpoint, vec![host]);
+        config.settings.allowed_zones = zones.map(|zone| zone.parse().unwrap()).collect();
+        config
     }
 
     fn request(labels: &[(&str, &str)], config: &DockerConfig) -> LabelRequest {

@@ -71,7 +71,7 @@ impl EngineWatcher {
 
         self.inventory.forget_requests();
         self.awaits_inspections = false;
-        let mut lists = ListScheduler::new(self.config.keeps_stopped);
+        let mut lists = ListScheduler::new(self.config.settings.keeps_stopped);
         let mut inspections = InspectionQueue::new(client.clone());
         let mut services = ServiceListScheduler::new(now());
         lists.begin(&client);
@@ -106,7 +106,7 @@ impl EngineWatcher {
                     self.on_list(list, &mut lists, &mut inspections).await?;
                     *watch = None;
                 }
-                list = services.next(&client), if self.config.swarm && self.was_synced => {
+                list = services.next(&client), if self.config.settings.swarm && self.was_synced => {
                     let actions = self.on_services(list, &mut services).await?;
                     self.apply_actions(actions, &mut lists, &mut inspections).await?;
                 }
@@ -175,7 +175,9 @@ impl EngineWatcher {
             self.sink.count_error();
             let config = &self.config;
             // A list provides everything else that an inspection would.
-            if error.status() == Some(403) && (config.needs_details() || config.healthy_only) {
+            if error.status() == Some(403)
+                && (config.needs_details() || config.settings.healthy_only)
+            {
                 let problem = problems::inspections_refused(&config.endpoint);
                 self.reporter.raise_with(problem, |problem| {
                     tracing::warn!(

@@ -101,7 +101,7 @@ impl EngineWatcher {
     ) -> Self {
         Self {
             explain_requests,
-            awaits_services: config.swarm,
+            awaits_services: config.settings.swarm,
             host_ips: config.host_ips.clone(),
             public: config.public.clone(),
             checks: ContainerChecks::new(&config),

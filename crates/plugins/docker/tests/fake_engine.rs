@@ -71,8 +71,11 @@ async fn containers_that_run_already_are_served_once_synced() {
 
 #[tokio::test]
 async fn a_name_lives_until_its_last_container_stops() {
-    let fixture =
-        DockerFixture::start(|config| config.linger = Duration::from_millis(50), |_| {}).await;
+    let fixture = DockerFixture::start(
+        |config| config.settings.linger = Duration::from_millis(50),
+        |_| {},
+    )
+    .await;
     fixture.synced().await;
     fixture.control.run(container("c1", "web.example"));
     fixture.control.run(container("c2", "web.example"));
@@ -85,8 +88,11 @@ async fn a_name_lives_until_its_last_container_stops() {
 
 #[tokio::test]
 async fn a_restart_withdraws_nothing() {
-    let fixture =
-        DockerFixture::start(|config| config.linger = Duration::from_millis(500), |_| {}).await;
+    let fixture = DockerFixture::start(
+        |config| config.settings.linger = Duration::from_millis(500),
+        |_| {},
+    )
+    .await;
     fixture.synced().await;
     fixture.control.run(container("c1", "web.example"));
     fixture.until(&["web.example. c1"]).await;
@@ -104,7 +110,7 @@ async fn a_restart_withdraws_nothing() {
 async fn container_started_after_the_list_is_not_missed() {
     for delay in [0, 100] {
         let fixture = DockerFixture::start(
-            |config| config.linger = Duration::ZERO,
+            |config| config.settings.linger = Duration::ZERO,
             |control| {
                 control.put(container("gone", "gone.example"));
                 control.delay_subscriptions(Duration::from_millis(delay));
@@ -149,7 +155,7 @@ async fn subscription_precedes_the_list_request() {
 #[tokio::test]
 async fn a_container_paused_over_a_lost_stream_stays() {
     let fixture = DockerFixture::start(
-        |config| config.linger = Duration::from_millis(50),
+        |config| config.settings.linger = Duration::from_millis(50),
         |control| {
             control.put(container("c1", "web.example"));
         },
@@ -210,7 +216,7 @@ async fn a_failed_first_list_is_reported_and_tried_again() {
 #[tokio::test]
 async fn records_survive_an_outage_and_update_immediately_after_it() {
     let mut fixture = DockerFixture::start(
-        |config| config.linger = Duration::from_millis(100),
+        |config| config.settings.linger = Duration::from_millis(100),
         |control| {
             control.put(container("c1", "one.example"));
             control.put(container("c2", "two.example"));
@@ -276,7 +282,7 @@ async fn periodic_list_corrects_missed_events() {
     let fixture = DockerFixture::start(
         |config| {
             config.reconcile = Duration::from_millis(100);
-            config.linger = Duration::from_millis(50);
+            config.settings.linger = Duration::from_millis(50);
         },
         |control| control.put(container("c1", "one.example")),
     )
@@ -312,8 +318,8 @@ async fn events_are_applied_while_a_list_is_slow() {
 async fn healthy_only_waits_for_the_health_check() {
     let fixture = DockerFixture::start(
         |config| {
-            config.healthy_only = true;
-            config.linger = Duration::from_millis(50);
+            config.settings.healthy_only = true;
+            config.settings.linger = Duration::from_millis(50);
         },
         |_| {},
     )
@@ -335,7 +341,7 @@ async fn healthy_only_waits_for_the_health_check() {
 #[tokio::test]
 async fn with_healthy_only_the_first_sync_waits_for_inspections() {
     let fixture = DockerFixture::start(
-        |config| config.healthy_only = true,
+        |config| config.settings.healthy_only = true,
         |control| {
             for n in 0..20 {
                 control.put(container(&format!("c{n}"), &format!("n{n}.example")));
@@ -367,7 +373,7 @@ async fn a_renamed_container_is_known_by_its_new_name() {
 #[tokio::test]
 async fn labels_are_normalized_and_give_target_ttl_and_reverse_records() {
     let fixture = DockerFixture::start(
-        |config| config.reverse = true,
+        |config| config.settings.reverse = true,
         |control| {
             control.put(
                 container("c1", "Dot.Example. *.apps.example\nmy_app.example")
@@ -401,7 +407,7 @@ async fn hostile_labels_are_bounded_counted_and_reported_once() {
     let long = format!("{0}.{0}.{0}.{1}", "a".repeat(63), "b".repeat(62));
     let fixture = DockerFixture::start(
         |config| {
-            config.max_names = 100;
+            config.settings.max_names = 100;
             config.reconcile = Duration::from_millis(100);
         },
         |control| {
@@ -468,7 +474,7 @@ async fn an_outage_is_logged_once_and_its_end_once() {
 #[tokio::test]
 async fn only_harmless_requests_are_made() {
     let fixture = DockerFixture::start(
-        |config| config.healthy_only = true,
+        |config| config.settings.healthy_only = true,
         |control| {
             control.put(container("c1", "web.example"));
             control.omit_labels();
@@ -532,7 +538,7 @@ async fn refused_inspections_do_not_affect_names_that_need_none() {
     let logs = CapturedLogs::capture();
     let fixture = DockerFixture::start(
         |config| {
-            config.nginx_proxy = true;
+            config.settings.nginx_proxy = true;
             config.derived = Some(derived(Placeholder::Service));
         },
         |control| {
@@ -563,7 +569,7 @@ async fn refused_inspections_do_not_affect_names_that_need_none() {
 #[tokio::test]
 async fn only_one_refused_inspection_is_retried_at_a_time() {
     let fixture = DockerFixture::start(
-        |config| config.healthy_only = true,
+        |config| config.settings.healthy_only = true,
         |control| {
             control.restrict_paths(|path| !path.contains("/containers/c"));
             for n in 0..30 {
@@ -590,8 +596,8 @@ async fn kept_names_of_stopped_containers_are_served_at_startup() {
         control.put(stopped);
     };
     let adjust = |config: &mut DockerConfig| {
-        config.keeps_stopped = true;
-        config.linger = Duration::from_millis(50);
+        config.settings.keeps_stopped = true;
+        config.settings.linger = Duration::from_millis(50);
     };
     let fixture = DockerFixture::start(adjust, prepare).await;
     fixture.synced().await;
@@ -618,7 +624,7 @@ async fn works_through_proxies_that_allow_only_some_paths() {
     ];
     for (name, lets_pass) in proxies {
         let fixture = DockerFixture::start(
-            |config| config.healthy_only = true,
+            |config| config.settings.healthy_only = true,
             |control| {
                 control.put(container("c1", "one.example"));
                 control.restrict_paths(lets_pass);
@@ -635,8 +641,11 @@ async fn works_through_proxies_that_allow_only_some_paths() {
 
 #[tokio::test]
 async fn a_container_that_keeps_failing_keeps_its_name() {
-    let fixture =
-        DockerFixture::start(|config| config.linger = Duration::from_millis(50), |_| {}).await;
+    let fixture = DockerFixture::start(
+        |config| config.settings.linger = Duration::from_millis(50),
+        |_| {},
+    )
+    .await;
     fixture.synced().await;
     fixture.docker.subscribed(1).await;
     fixture.control.run(container("c1", "web.example"));
@@ -687,7 +696,7 @@ async fn names_follow_the_container_whose_network_is_shared() {
     for at_once in [true, false] {
         let fixture = DockerFixture::start(
             |config| {
-                config.own_networks = at_once.then(Vec::new);
+                config.settings.own_networks = at_once.then(Vec::new);
                 config.reconcile = Duration::from_millis(200);
                 if at_once {
                     config.reconcile = Duration::from_mins(1);

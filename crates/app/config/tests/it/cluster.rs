@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use portolan_cluster::ReplicationRules;
 use portolan_config::ClusterAddress;
 use portolan_config::ClusterOptions;
 use portolan_config::ClusterSeed;
@@ -39,11 +40,14 @@ fn a_cluster_has_defaults() {
     let cluster = cluster("", &[]).expect("accepted");
     assert_eq!(cluster, ClusterOptions::default());
     assert_eq!(
-        (cluster.dead_hold, cluster.leave_hold),
+        (cluster.rules.dead_hold, cluster.rules.leave_hold),
         (Duration::ZERO, Duration::from_millis(400))
     );
-    assert_eq!((cluster.max_records, cluster.label.as_str()), (65_536, ""));
-    assert!(cluster.networks.is_empty() && cluster.allowed_zones.is_empty());
+    assert_eq!(
+        (cluster.rules.max_records, cluster.label.as_str()),
+        (65_536, "")
+    );
+    assert!(cluster.networks.is_empty() && cluster.rules.allowed_zones.is_empty());
     assert!(cluster.advertise.is_none() && cluster.secrets.is_empty());
 }
 
@@ -104,10 +108,13 @@ fn every_property_is_kept() {
             discovery_port: 9000,
             label: "here".to_owned(),
             networks: vec!["10.0.0.0/8".parse().expect("a network")],
-            allowed_zones: vec!["example.org.".parse().expect("a name")],
-            dead_hold: Duration::from_secs(86_400),
-            leave_hold: Duration::from_secs(60),
-            max_records: 1_000_000,
+            rules: ReplicationRules {
+                allowed_zones: vec!["example.org.".parse().expect("a name")],
+                dead_hold: Duration::from_secs(86_400),
+                leave_hold: Duration::from_secs(60),
+                max_records: 1_000_000,
+                ..ReplicationRules::default()
+            },
             secrets: Vec::new(),
         }
     );
@@ -146,7 +153,7 @@ fn repeated_list_properties_are_merged() {
         networks,
         ["10.0.0.0/8", "192.168.0.1/32", "fd00::/8", "127.0.0.1/32"]
     );
-    assert_eq!(cluster.allowed_zones.len(), 3);
+    assert_eq!(cluster.rules.allowed_zones.len(), 3);
 }
 
 /// Values that are rejected both in the file and in the environment.

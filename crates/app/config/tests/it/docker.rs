@@ -37,7 +37,7 @@ fn an_empty_block_has_every_default() {
         (60, 30, 100)
     );
     assert_eq!(
-        (docker.unknown_action, docker.fallthrough),
+        (docker.unknown_action, docker.fallthrough.as_ref()),
         (UnknownAction::Drop, None)
     );
     assert_eq!(docker.linger, Duration::from_secs(5));
@@ -227,7 +227,12 @@ fn unknown_actions_have_joyride_names() {
 fn an_unspecified_host_address_means_detect() {
     let host = |text: &str| {
         let block = stanza(&format!("docker-cluster {{ host_ip {text} }}"));
-        block.docker_cluster.expect("docker-cluster").value.host
+        block
+            .docker_cluster
+            .expect("docker-cluster")
+            .value
+            .docker
+            .host
     };
     assert!(host("0.0.0.0").detect && host("0.0.0.0").addresses.is_empty());
     assert!(host("0.0.0.0 2001:db8::1").detect && host("0.0.0.0 2001:db8::1").addresses.len() == 1);

@@ -323,7 +323,7 @@ fn localise_queries_accepts_optional_networks() {
         let block = stanza(text);
         let hosts = block.hosts.and_then(|hosts| hosts.value.localise_queries);
         let docker = block.docker_cluster;
-        hosts.or_else(|| docker.and_then(|docker| docker.value.localise_queries))
+        hosts.or_else(|| docker.and_then(|docker| docker.value.docker.localise_queries))
     };
     assert_eq!(networks("hosts"), None);
     assert_eq!(networks("hosts { localise_queries }"), Some(Vec::new()));

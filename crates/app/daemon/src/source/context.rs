@@ -1,19 +1,20 @@
 //! The services and context with which sources are started.
 
+use portolan_docker::HostContext;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
 use portolan_table::SourceFeed;
 use portolan_table::WildcardDepth;
+use portolan_table::writer::BuilderHandle;
+use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::clusters::RunningMember;
 use crate::network::NetworkMonitor;
-use portolan_table::writer::BuilderHandle;
-use portolan_telemetry::readiness_gate::ReadinessGate;
 
 /// The services that all name sources share.
 pub(crate) struct SourceServices {
@@ -46,6 +47,17 @@ pub(crate) struct SourceContext<'a> {
 }
 
 impl SourceContext<'_> {
+    /// Returns the context in which the source follows the addresses of this host.
+    pub(crate) fn host(&self) -> HostContext {
+        HostContext {
+            detected: self.parts.network.addresses(),
+            lost: self.parts.network.lost(),
+            public: self.parts.wan.public(),
+            tasks: self.parts.tasks.clone(),
+            stop: self.stop.clone(),
+        }
+    }
+
     /// Adds the source's layer to the table, which accepts changes to it once this returns. If
     /// `feed` is given, the layer's rows are also sent there.
     pub(crate) async fn add_layer(&self, wildcard_depth: WildcardDepth, feed: Option<SourceFeed>) {

@@ -1,10 +1,6 @@
 //! The `docker-cluster` directive: names of containers on this host and on other cluster members.
 
-mod container_address;
-mod endpoints;
 mod engine;
-mod host_name;
-mod names;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,6 +11,9 @@ use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
 use portolan_docker as docker;
+use portolan_docker::AddressReporter;
+use portolan_docker::AddressRequester;
+use portolan_docker::directive::DockerSettings;
 use portolan_proto::Name;
 use portolan_server::LocalLayer;
 use portolan_table::DesiredState;
@@ -31,8 +30,6 @@ use super::directive::SingleSourceDirective;
 use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
-use super::host_ips::AddressReporter;
-use super::host_ips::AddressRequester;
 use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
 use super::layers::derived;
@@ -63,7 +60,7 @@ struct DockerSourceConfig {
 #[derive(Debug, PartialEq)]
 struct DockerSourceKey {
     /// The directive without its cluster settings.
-    directive: config::DockerCluster,
+    directive: DockerSettings,
     /// The names that this host has as a name server of zones.
     servers: Vec<Name>,
     /// Whether the block publishes names to external servers.
@@ -116,15 +113,12 @@ impl SourceConfig for DockerSourceConfig {
             publishes: self.publishes,
             all_names: self.all_names.clone(),
             member: clusters::identity(&self.directive),
-            directive: config::DockerCluster {
-                cluster: config::ClusterOptions::default(),
-                ..self.directive.value.clone()
-            },
+            directive: self.directive.docker.clone(),
         })
     }
 
     fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer {
-        let directive = &self.directive.value;
+        let directive = &self.directive.docker;
         LocalLayer {
             layer,
             plugin: PLUGIN,
@@ -151,26 +145,39 @@ impl SourceConfig for DockerSourceConfig {
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        endpoints::endpoints(&self.directive).map(drop)
+        self.directive.docker.engines()?;
+        Ok(())
     }
 
     fn sockets(&self) -> Vec<PathBuf> {
-        endpoints::sockets(&self.directive)
+        self.directive.docker.sockets()
     }
 }
 
 impl DockerSourceConfig {
     /// Returns whether names derived from patterns can exist, on this host or on other members.
     fn has_derived(&self) -> bool {
-        !self.directive.names.is_empty() || self.directive.cluster.enabled
+        !self.directive.docker.names.is_empty() || self.directive.cluster.enabled
+    }
+
+    /// Returns the settings for derived names of the source in `layer`, or `None` if the directive
+    /// has no patterns.
+    fn derived_names(&self, layer: LayerId) -> Option<docker::DerivedNames> {
+        let config::DockerCluster { docker, cluster } = &self.directive.value;
+        let node = || cluster.node_name.clone();
+        (!docker.names.is_empty()).then(|| docker::DerivedNames {
+            layer: derived(layer),
+            patterns: docker.names.clone(),
+            node: node().unwrap_or_else(portolan_server::host_name).into(),
+        })
     }
 
     /// Starts watching the engines, and shares their names through the cluster member if there is
     /// one.
     async fn start_engines(&self, context: &SourceContext<'_>) -> anyhow::Result<SourceHandles> {
-        let directive = &self.directive.value;
-        let endpoints = endpoints::endpoints(directive)?;
-        let member = clusters::running_member(directive, context.clusters);
+        let directive = &self.directive.docker;
+        let endpoints = directive.engines()?;
+        let member = clusters::running_member(&self.directive, context.clusters);
         let written = add_layer(context.layer, member.is_some(), context).await;
         let attachment = if self.has_derived() {
             let derived = add_layer(derived(context.layer), member.is_some(), context).await;
@@ -185,8 +192,21 @@ impl DockerSourceConfig {
             || !self.servers.is_empty();
         let host_users = watch::Sender::new(usize::from(is_host_used));
         let report = AddressReporter::new(host_users.subscribe());
-        let host_ips = REQUESTER.follow_with(&directive.host, report, context);
-        host_name::serve(directive, &self.servers, host_ips.clone(), context).await;
+        let (host, layer, table) = (
+            context.host(),
+            context.layer,
+            context.parts.builder.batches(),
+        );
+        let host_ips = REQUESTER.follow_with(&directive.host, report, &host);
+        docker::serve_host_names(
+            directive,
+            &self.servers,
+            host_ips.clone(),
+            layer,
+            table,
+            &host,
+        )
+        .await;
         // Any member may be the one that publishes.
         let shared = attachment.as_ref().map(cluster::LayerAttachment::desired);
         let desired = shared.or_else(|| self.publishes.then(DesiredState::default));
@@ -197,14 +217,18 @@ impl DockerSourceConfig {
         });
         let desired = publish_input.as_ref().map(|it| it.own.clone()).or(desired);
         let engines = endpoints.into_iter().map(|(name, endpoint)| {
-            let config = engine::config(directive, name, endpoint, &host_ips, context.layer);
             let config = docker::DockerConfig {
+                settings: directive.clone(),
+                derived: self.derived_names(layer),
+                host_ips: host_ips.clone(),
+                host_users: host_users.clone(),
+                public: context.parts.wan.public(),
+                prober: Some(context.parts.prober.clone()),
                 desired: desired.clone(),
                 desires_all_names: publish_input.is_some(),
-                host_users: host_users.clone(),
-                ..config
+                ..docker::DockerConfig::new(layer, name, endpoint, Vec::new())
             };
-            engine::start(config, directive.host.detect, &self.families, context)
+            engine::start(config, &self.families, context)
         });
         let (loads, engines): (Vec<_>, Vec<_>) = engines.unzip();
         Ok(SourceHandles {

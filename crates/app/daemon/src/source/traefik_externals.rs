@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
+use portolan_docker::AddressRequester;
 use portolan_files::traefik::PLUGIN;
 use portolan_files::traefik::TraefikExternals;
 use portolan_files::traefik::TraefikInputs;
@@ -25,7 +26,6 @@ use super::directive::SingleSourceDirective;
 use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
-use super::host_ips::AddressRequester;
 use super::identity::SourceIdentity;
 use super::inspector::SourceInspector;
 use super::publish_input::PublishInput;
@@ -112,7 +112,7 @@ impl SourceConfig for TraefikSourceConfig {
             let inputs = TraefikInputs {
                 layer: context.layer,
                 variables: Arc::new(process_variables()),
-                host_ips: REQUESTER.follow(&self.directive.host, context),
+                host_ips: REQUESTER.follow(&self.directive.host, &context.host()),
             };
             let config = Arc::new(self.directive.value.clone());
             let handle = TraefikTask::spawn(

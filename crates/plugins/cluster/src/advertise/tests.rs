@@ -155,7 +155,10 @@ impl AdvertiseCase {
         };
         AdvertiseInputs {
             bind: self.bind.parse().unwrap(),
-            configured: self.configured.map(|(text, port)| (ip(text), port)),
+            configured: self.configured.map(|(text, port)| ClusterAddress {
+                address: ip(text),
+                port,
+            }),
             host_ips: self.host_ips.iter().map(|text| ip(text)).collect(),
             interfaces: self.interfaces.iter().map(interface).collect(),
             container: self.container,

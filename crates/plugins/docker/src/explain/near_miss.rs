@@ -29,7 +29,7 @@ pub(super) fn source_label(
             let text = observed.labels.get(*key).map_or("", String::as_str);
             words(text).any(|word| Name::from_host(word).is_ok_and(|it| is_meant(&it)))
         };
-        config.labels.iter().find(has_it).cloned()
+        config.settings.labels.iter().find(has_it).cloned()
     })
 }
 
@@ -70,7 +70,7 @@ pub(super) fn near_miss_reason(
 ) -> Option<MatchReason> {
     let labels = &observed.labels;
     let is_name = |word: &str| Name::from_host(word).is_ok_and(|it| it == *name);
-    for key in &config.labels {
+    for key in &config.settings.labels {
         let text = labels.get(key).map_or("", String::as_str);
         let is_meant =
             |word: &&str| Name::from_host(word).is_err() && host_of(word).is_some_and(is_name);
@@ -84,14 +84,18 @@ pub(super) fn near_miss_reason(
     };
     // The name may also be missing because it is not allowed.
     let has_name = |wanted| labels::read(observed.facts(), wanted).names.contains(name);
-    if !config.only.is_empty() && has_name(of_all) && !has_name(config.label_options()) {
-        let keys = config.only.iter().flat_map(|selector| selector.keys());
+    if !config.settings.only.is_empty() && has_name(of_all) && !has_name(config.label_options()) {
+        let keys = config
+            .settings
+            .only
+            .iter()
+            .flat_map(|selector| selector.keys());
         let mut keys: Vec<String> = keys.map(str::to_owned).collect();
         keys.sort_unstable();
         keys.dedup();
         return Some(MatchReason::NotSelected(keys));
     }
-    if !config.traefik_labels {
+    if !config.settings.traefik_labels {
         let mut rules = rules::rules(labels).into_iter();
         let is_in = |(_, rule): (&str, &str)| {
             let rule = RouterRule::parse(unquoted(rule));
@@ -103,13 +107,13 @@ pub(super) fn near_miss_reason(
     }
     let mut others: Vec<&String> = labels
         .iter()
-        .filter(|(key, _)| !config.labels.contains(key) && !key.starts_with("portolan."))
+        .filter(|(key, _)| !config.settings.labels.contains(key) && !key.starts_with("portolan."))
         .filter(|(_, text)| text.len() <= MAX_SEARCHED_LEN && words(text).any(is_name))
         .map(|(key, _)| key)
         .collect();
     others.sort_unstable();
     let label = others.first()?;
-    let right = closest(label, &config.labels)?;
+    let right = closest(label, &config.settings.labels)?;
     Some(MatchReason::WrongLabel(
         escape_for_log(label),
         right.clone(),

@@ -42,7 +42,7 @@ struct NetworkAddressesJson {
 /// Returns the name of the container that owns `address`, if the engine lists one and the address
 /// is on a veth interface. This process then runs in that container, and other hosts cannot reach
 /// it at the address. A macvlan address is reachable, so it gives `None`.
-pub async fn container_owning_address(
+pub(super) async fn container_owning_address(
     endpoint: &EngineEndpoint,
     address: IpAddr,
 ) -> Option<String> {

@@ -236,7 +236,7 @@ impl TrackedContainer {
             && is_located
             && match self.process {
                 ProcessState::Running => {
-                    !config.healthy_only
+                    !config.settings.healthy_only
                         || matches!(self.health, HealthStatus::Healthy | HealthStatus::Unchecked)
                 }
                 ProcessState::Restarting => self.is_kept_restarting(config),
@@ -248,7 +248,7 @@ impl TrackedContainer {
     /// Returns whether the names stay after a stop until the container is removed. They never do if
     /// they point to its own address, which the engine reassigns.
     fn is_kept_stopped(&self, config: &DockerConfig) -> bool {
-        config.keeps_stopped && !self.has_own_target(config)
+        config.settings.keeps_stopped && !self.has_own_target(config)
     }
 
     /// Returns whether a stopped container needs an inspection to find the names that it keeps.
@@ -262,8 +262,9 @@ impl TrackedContainer {
     /// Returns whether the names stay while the engine restarts the container. They do not if
     /// `healthy_only` applies to it or the linger time is zero.
     fn is_kept_restarting(&self, config: &DockerConfig) -> bool {
-        let may_be_unhealthy = !config.healthy_only || self.health == HealthStatus::Unchecked;
-        may_be_unhealthy && !config.linger.is_zero()
+        let may_be_unhealthy =
+            !config.settings.healthy_only || self.health == HealthStatus::Unchecked;
+        may_be_unhealthy && !config.settings.linger.is_zero()
     }
 
     /// Requests an inspection if needed information is missing.
@@ -285,7 +286,7 @@ impl TrackedContainer {
                 self.lacks_names(config)
                     || self.lacks_address(config)
                     || self.may_reuse_address
-                    || config.healthy_only && lacks_health
+                    || config.settings.healthy_only && lacks_health
             }
             ProcessState::Ended => self.is_kept_restarting(config) && !self.is_kept_stopped(config),
             ProcessState::Restarting | ProcessState::Stopped | ProcessState::Removed => false,

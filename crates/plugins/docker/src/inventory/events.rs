@@ -58,7 +58,7 @@ impl ContainerInventory {
             EventAction::PodmanHealth(health) => {
                 self.on_seen_running(&id, Some(health));
                 if let Some(container) = self.containers.get_mut(&id)
-                    && self.config.healthy_only
+                    && self.config.settings.healthy_only
                 {
                     container.pending_check = Some(Box::new(PendingCheck::new(time, now)));
                 }
@@ -69,8 +69,8 @@ impl ContainerInventory {
             EventAction::Rename => {
                 if let Some(container) = self.containers.get_mut(&id) {
                     container.rename(name.as_deref());
-                    let is_served =
-                        container.process == ProcessState::Running || self.config.keeps_stopped;
+                    let is_served = container.process == ProcessState::Running
+                        || self.config.settings.keeps_stopped;
                     self.touch(&id);
                     if let Some(facts) = event.facts().filter(|_| is_served) {
                         self.update_records(&id, facts, now);

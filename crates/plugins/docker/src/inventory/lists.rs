@@ -35,7 +35,7 @@ impl ContainerInventory {
             .prepare_for_list(|id| touched.contains(id), is_tracked);
         // Allocate long-lived state first and the changes afterwards: memory that is freed between
         // long-lived allocations is lost to fragmentation.
-        let with_stopped = self.config.keeps_stopped;
+        let with_stopped = self.config.settings.keeps_stopped;
         list.for_each(|observed| {
             let is_wanted = with_stopped || observed.is_alive();
             if is_wanted && !touched.contains(&observed.id) {

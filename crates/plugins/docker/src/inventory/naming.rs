@@ -51,8 +51,8 @@ impl ContainerInventory {
             self.name_count = self.name_count + count - before.names().len();
             served.is_outdated = true;
             let has_moved = served.name != container.name;
-            if has_moved && before.has_derived() && !self.config.linger.is_zero() {
-                let until = now + self.config.linger.min(MAX_LINGER);
+            if has_moved && before.has_derived() && !self.config.settings.linger.is_zero() {
+                let until = now + self.config.settings.linger.min(MAX_LINGER);
                 self.deadlines.insert((until, Arc::clone(id)));
                 served.former.push(FormerName {
                     name: Arc::clone(&served.name),

@@ -115,7 +115,7 @@ impl ServiceInventory {
         for (id, mut served) in before {
             let until = *served
                 .until
-                .get_or_insert_with(|| now + self.config.linger.min(MAX_LINGER));
+                .get_or_insert_with(|| now + self.config.settings.linger.min(MAX_LINGER));
             if until > now && !std::mem::replace(&mut served.is_standby, true) {
                 served.emit(&id, &self.config, host_ips, &mut actions);
             }
@@ -202,7 +202,7 @@ impl ServiceInventory {
         let follows_nodes = self.bound.contains(&service.observed.id)
             && matches!(request.target, None | Some(LabelTarget::Own(_)));
         let addresses = service_addresses(service, networks, follows_nodes);
-        let is_kept = self.config.keeps_stopped && networks.is_none() && !follows_nodes;
+        let is_kept = self.config.settings.keeps_stopped && networks.is_none() && !follows_nodes;
 
         self.mislabeled_count += usize::from(request.problems.count > 0 && !is_standby);
         let faults = LabelDiagnostics::from_request(request).filter(|_| !is_standby);
@@ -305,7 +305,7 @@ mod tests {
             endpoint,
             vec![[192, 0, 2, 1].into()],
         );
-        config.keeps_stopped = true;
+        config.settings.keeps_stopped = true;
         let (mut inventory, now) = (ContainerInventory::new(Arc::new(config)), clock::now());
         inventory.handle_services(&list(task), now);
         inventory.handle_services(&list(b"[]"), now);

@@ -194,7 +194,7 @@ impl ContainerInventory {
         let Some(served) = container.and_then(|container| container.served.as_mut()) else {
             return false;
         };
-        let linger = self.config.linger.min(MAX_LINGER);
+        let linger = self.config.settings.linger.min(MAX_LINGER);
         let until = *served.until.get_or_insert(now + linger);
         let lingers = until > now;
         if lingers {

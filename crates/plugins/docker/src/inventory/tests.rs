@@ -133,7 +133,7 @@ fn second_exit_event_does_not_extend_the_linger_time() {
 
 #[test]
 fn rows_are_removed_immediately_without_linger_time() {
-    let mut world = InventoryFixture::new(|config| config.linger = Duration::ZERO);
+    let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     world.event(started("c1", "web.example"));
     world.event(event("c1", EventAction::Die));
     assert!(world.served().is_empty());
@@ -151,7 +151,7 @@ fn containers_that_share_a_name_are_independent() {
 
 #[test]
 fn a_name_is_gone_once_its_last_container_is() {
-    let mut world = InventoryFixture::new(|config| config.linger = Duration::ZERO);
+    let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     let stop_notices = |world: &InventoryFixture, actions: InventoryActions| {
         let news = world.inventory.filter_notices(actions.notices).into_iter();
         let stopped = news.filter_map(|notice| match notice {
@@ -273,7 +273,7 @@ fn inspection_from_before_a_restart_is_ignored() {
 
 #[test]
 fn healthy_only_waits_for_the_health_check() {
-    let mut world = InventoryFixture::new(|config| config.healthy_only = true);
+    let mut world = InventoryFixture::new(|config| config.settings.healthy_only = true);
     let ticket = world.event(started("c1", "web.example")).inspect.remove(0);
     assert!(world.served().is_empty());
     let mut starting = observed("c1", "web.example");
@@ -293,7 +293,7 @@ fn healthy_only_waits_for_the_health_check() {
 
 #[test]
 fn healthy_only_serves_a_container_without_a_check_when_it_runs() {
-    let mut world = InventoryFixture::new(|config| config.healthy_only = true);
+    let mut world = InventoryFixture::new(|config| config.settings.healthy_only = true);
     let ticket = world.event(started("c1", "web.example")).inspect.remove(0);
     let mut unchecked = observed("c1", "web.example");
     unchecked.health = HealthStatus::Unchecked;
@@ -373,7 +373,7 @@ fn list_adds_running_containers_and_lets_missing_ones_linger() {
 
 #[test]
 fn list_does_not_undo_concurrent_events() {
-    let mut world = InventoryFixture::new(|config| config.linger = Duration::ZERO);
+    let mut world = InventoryFixture::new(|config| config.settings.linger = Duration::ZERO);
     world.list(&["c1"]);
     world.inventory.begin_list(world.now);
     world.event(event("c1", EventAction::Die));
@@ -390,7 +390,8 @@ fn list_does_not_undo_concurrent_events() {
 #[test]
 fn list_before_engine_cleanup_does_not_revive_a_container() {
     for linger in [0, 60] {
-        let mut world = InventoryFixture::new(|config| config.linger = Duration::from_secs(linger));
+        let mut world =
+            InventoryFixture::new(|config| config.settings.linger = Duration::from_secs(linger));
         world.list(&["c1", "c2"]);
         world.event(event("c1", EventAction::Die));
         // This list was requested after the event, but still contains the container.
@@ -437,7 +438,7 @@ fn a_container_that_is_being_restarted_stays_on_standby() {
 
 #[test]
 fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
-    let mut world = InventoryFixture::new(|config| config.keeps_stopped = true);
+    let mut world = InventoryFixture::new(|config| config.settings.keeps_stopped = true);
     world.event(started("c1", "web.example"));
     assert_eq!(world.event(event("c1", EventAction::Die)).inspect, []);
     world.event(event("c1", EventAction::Stop));
@@ -470,8 +471,8 @@ fn names_of_a_stopped_container_may_stay_until_it_is_removed() {
 #[test]
 fn stopped_container_with_own_address_loses_its_names_despite_keeps_stopped() {
     let mut world = InventoryFixture::new(|config| {
-        config.keeps_stopped = true;
-        config.own_networks = Some(Vec::new());
+        config.settings.keeps_stopped = true;
+        config.settings.own_networks = Some(Vec::new());
     });
     let requested = world.event(started("c1", "web.example"));
     let networks = json!({"Networks": {"lan": {"IPAddress": "192.0.2.7"}}});
@@ -521,8 +522,8 @@ fn restarting_containers_in_a_list_are_on_standby() {
 #[test]
 fn healthy_only_and_zero_linger_do_not_wait_for_a_restart() {
     for adjust in [
-        |config: &mut DockerConfig| config.healthy_only = true,
-        |config: &mut DockerConfig| config.linger = Duration::ZERO,
+        |config: &mut DockerConfig| config.settings.healthy_only = true,
+        |config: &mut DockerConfig| config.settings.linger = Duration::ZERO,
     ] {
         let mut world = InventoryFixture::new(adjust);
         world.event(started("c1", "web.example"));
@@ -541,8 +542,8 @@ fn healthy_only_and_zero_linger_do_not_wait_for_a_restart() {
 #[test]
 fn a_health_check_without_a_result_leads_to_an_inspection_and_changes_nothing() {
     let mut world = InventoryFixture::new(|config| {
-        config.healthy_only = true;
-        config.linger = Duration::ZERO;
+        config.settings.healthy_only = true;
+        config.settings.linger = Duration::ZERO;
     });
     world.event(started("c1", "web.example"));
     world.event(event("c1", EventAction::Health(HealthStatus::Healthy)));
@@ -583,7 +584,7 @@ fn table_converges_to_the_list_after_any_events() {
         live in prop::collection::btree_set(0_u8..6, 0..6),
         healthy_only in any::<bool>(),
     )| {
-        let mut world = InventoryFixture::new(|config| config.healthy_only = healthy_only);
+        let mut world = InventoryFixture::new(|config| config.settings.healthy_only = healthy_only);
         // In the reference model, a container may be served until the linger time after it was last
         // seen running.
         for step in steps {
@@ -878,7 +879,7 @@ fn step() -> impl Strategy<Value = RandomInput> {
 
 #[test]
 fn variables_are_fetched_once_and_do_not_delay_other_names() {
-    let mut world = InventoryFixture::new(|config| config.nginx_proxy = true);
+    let mut world = InventoryFixture::new(|config| config.settings.nginx_proxy = true);
     let requested = world.event(started("c1", "web.example"));
     assert_eq!(world.served(), ["c1 web.example."]);
     let [ticket] = &requested.inspect[..] else {
@@ -924,7 +925,7 @@ fn misspelled_target_is_a_fault_while_its_container_runs() {
 #[test]
 fn names_follow_the_own_address_of_a_container_without_a_gap() {
     let mut world =
-        InventoryFixture::new(|config| config.own_networks = Some(vec!["lan".to_owned()]));
+        InventoryFixture::new(|config| config.settings.own_networks = Some(vec!["lan".to_owned()]));
     let in_lan = |address: Option<&str>| {
         let networks = address.map(|it| json!({"lan": {"IPAddress": it}}));
         let networks = json!({"Networks": networks});

@@ -14,7 +14,8 @@ fn a_network_of_compose_is_found_by_the_name_in_the_compose_file() {
             (Some(vec!["lan".to_owned()]), None),
             (None, Some("container:lan")),
         ] {
-            let mut world = InventoryFixture::new(|config| config.own_networks = own_networks);
+            let mut world =
+                InventoryFixture::new(|config| config.settings.own_networks = own_networks);
             let listed = world.listed(&[in_networks("c1", target, networks)]);
             assert_eq!(data(&listed), [expected], "{networks:?} {target:?}");
         }
@@ -49,7 +50,8 @@ fn a_label_with_a_network_is_a_fault_until_the_container_is_in_it() {
 #[test]
 fn a_network_is_a_fault_until_a_container_is_in_it() {
     let wanted = ["lan", "iott"].map(str::to_owned);
-    let mut world = InventoryFixture::new(|config| config.own_networks = Some(wanted.to_vec()));
+    let mut world =
+        InventoryFixture::new(|config| config.settings.own_networks = Some(wanted.to_vec()));
     let in_lan = in_networks("c1", None, &["shop_lan"]);
     world.listed(&[in_lan.clone(), in_networks("c2", None, &["host"])]);
     assert!(world.inventory.faults().is_empty());
@@ -70,7 +72,7 @@ fn a_network_is_a_fault_until_a_container_is_in_it() {
 #[test]
 fn containers_may_be_in_other_networks_than_those_that_names_point_to() {
     let mut world =
-        InventoryFixture::new(|config| config.own_networks = Some(vec!["lan".to_owned()]));
+        InventoryFixture::new(|config| config.settings.own_networks = Some(vec!["lan".to_owned()]));
     let elsewhere = in_networks("c1", None, &["bridge"]);
     let listed = world.listed(&[elsewhere, in_networks("c2", None, &["lan"])]);
     assert!(world.inventory.faults().is_empty());
@@ -86,8 +88,8 @@ fn address_reassigned_to_another_container_is_no_longer_served() {
         ("b.example", None),
     ] {
         let mut world = InventoryFixture::new(|config| {
-            config.own_networks = Some(Vec::new());
-            config.linger = Duration::from_hours(1);
+            config.settings.own_networks = Some(Vec::new());
+            config.settings.linger = Duration::from_hours(1);
         });
         world.listed(&[in_networks("c1", None, &["lan"])]);
         let died = world.event(event("c1", EventAction::Die)).inspect.remove(0);
@@ -118,8 +120,8 @@ fn address_reassigned_to_another_container_is_no_longer_served() {
 #[test]
 fn reassigned_address_is_also_detected_from_a_list() {
     let mut world = InventoryFixture::new(|config| {
-        config.own_networks = Some(Vec::new());
-        config.linger = Duration::from_hours(1);
+        config.settings.own_networks = Some(Vec::new());
+        config.settings.linger = Duration::from_hours(1);
     });
     world.listed(&[in_networks("c1", None, &["lan"])]);
     world.event(event("c1", EventAction::Die));

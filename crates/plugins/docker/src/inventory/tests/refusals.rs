@@ -49,7 +49,7 @@ fn refusals_are_forgotten_with_their_containers() {
 
 /// Returns a fixture with running containers whose inspections were refused.
 fn refusing(ids: &[&str]) -> InventoryFixture {
-    let mut world = InventoryFixture::new(|config| config.healthy_only = true);
+    let mut world = InventoryFixture::new(|config| config.settings.healthy_only = true);
     for id in ids {
         let ticket = world.event(started(id, "web.example")).inspect.remove(0);
         let refused = world.inspected(&ticket, InspectionResult::Refused);

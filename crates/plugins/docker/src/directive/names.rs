@@ -1,24 +1,24 @@
 //! The `docker-cluster` properties for names from patterns and other tools' labels, and for the
 //! address that names point to.
 
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::suggestion::suggestion;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 use portolan_text::LabelSelector;
 use portolan_text::NamePattern;
 use portolan_text::PatternSegment;
 use portolan_text::Placeholder;
 
-use crate::directive::docker_cluster::DockerCluster;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::suggestion::suggestion;
-use portolan_corefile::token::Token;
-use portolan_corefile::words::ArgumentCursor;
+use super::DockerSettings;
 
 /// Parses a `names`, `names_of`, `only` or `target` property.
 pub(super) fn read_property(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
-    docker: &mut DockerCluster,
+    docker: &mut DockerSettings,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "names" => {

@@ -2,22 +2,24 @@
 
 use std::net::IpAddr;
 
-use portolan_docker as docker;
 use tokio::sync::watch;
 
-use super::super::host_ips::AddressReporter;
-use super::super::host_ips::problems;
-use super::PLUGIN;
+use super::container::container_owning_address;
+use super::follow::AddressReporter;
+use super::problems;
+use crate::endpoint::EngineEndpoint;
+use crate::problems::PLUGIN;
+use crate::sink::InitialSyncState;
 
 /// Once an engine has synchronized, warns about detected addresses that belong to a container. They
 /// are still served, because the operator may intend that.
-pub(super) async fn warn(
+pub async fn warn_of_container_address(
     mut found: watch::Receiver<Vec<IpAddr>>,
-    engine: docker::EngineEndpoint,
-    mut sync: watch::Receiver<docker::InitialSyncState>,
+    engine: EngineEndpoint,
+    mut sync: watch::Receiver<InitialSyncState>,
     mut report: AddressReporter,
 ) {
-    let is_synced = |state: &docker::InitialSyncState| *state == docker::InitialSyncState::Synced;
+    let is_synced = |state: &InitialSyncState| *state == InitialSyncState::Synced;
     if sync.wait_for(is_synced).await.is_err() {
         return;
     }
@@ -25,7 +27,7 @@ pub(super) async fn warn(
         let addresses = found.borrow_and_update().clone();
         let mut wrong = Vec::new();
         for address in addresses {
-            let Some(container) = docker::container_owning_address(&engine, address).await else {
+            let Some(container) = container_owning_address(&engine, address).await else {
                 continue;
             };
             let problem = problems::container_address(PLUGIN, address);

@@ -13,15 +13,16 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// The maximum number of missing addresses that are remembered. Beyond that, the oldest is dropped.
 const MAX_MISSING: usize = 1024;
 
+/// The history of this host's addresses, which tells a lost address from a brief gap.
 #[derive(Debug, Default)]
-pub(super) struct LostAddresses {
+pub struct LostAddresses {
     present: BTreeSet<IpAddr>,
     missing_since: BTreeMap<IpAddr, Instant>,
 }
 
 impl LostAddresses {
     /// Records the host's current addresses, and returns those that it has lost.
-    pub(super) fn update(&mut self, present: BTreeSet<IpAddr>, now: Instant) -> BTreeSet<IpAddr> {
+    pub fn update(&mut self, present: BTreeSet<IpAddr>, now: Instant) -> BTreeSet<IpAddr> {
         let missing = &mut self.missing_since;
         missing.retain(|address, _| !present.contains(address));
         missing.extend(self.present.difference(&present).map(|it| (*it, now)));

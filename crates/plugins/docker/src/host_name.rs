@@ -2,31 +2,35 @@
 
 use std::net::IpAddr;
 
-use portolan_config as config;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_table::ChangeBatch;
+use portolan_table::LayerId;
 use portolan_table::RecordRow;
 use portolan_table::RecordSource;
 use portolan_table::SourceChange;
+use tokio::sync::mpsc;
 use tokio::sync::watch;
 
-use super::super::context::SourceContext;
+use crate::directive::DockerSettings;
+use crate::host_ip::HostContext;
 
 /// Serves the directive's host name and the host's name server names, following its addresses for
 /// the lifetime of the source.
-pub(super) async fn serve(
-    directive: &config::DockerCluster,
+pub async fn serve_host_names(
+    directive: &DockerSettings,
     servers: &[Name],
     mut host_ips: watch::Receiver<Vec<IpAddr>>,
-    context: &SourceContext<'_>,
+    layer: LayerId,
+    batches: mpsc::Sender<ChangeBatch>,
+    context: &HostContext,
 ) {
     let (name, servers) = (directive.host_name.clone(), servers.to_vec());
     if name.is_none() && servers.is_empty() {
         return;
     }
-    let (ttl, has_reverse, layer) = (directive.ttl, directive.reverse, context.layer);
-    let is_public = !directive.host.public.is_empty();
+    let (ttl, has_reverse) = (directive.ttl, directive.reverse);
+    let is_public = directive.host_is_public();
     let batch = move |addresses: &[IpAddr]| ChangeBatch {
         changes: vec![SourceChange {
             layer,
@@ -49,7 +53,6 @@ pub(super) async fn serve(
         }],
         published: None,
     };
-    let batches = context.parts.builder.batches();
     let first = batch(&host_ips.borrow_and_update());
     // If the table builder has stopped, the process is exiting anyway.
     drop(batches.send(first).await);
@@ -59,8 +62,7 @@ pub(super) async fn serve(
             drop(batches.send(next).await);
         }
     };
-    let follow = context.stop.clone().run_until_cancelled_owned(follow);
-    context.parts.tasks.spawn(follow);
+    context.spawn(follow);
 }
 
 /// Returns the address rows of a host name, and their PTR rows if `has_reverse` is set.

@@ -9,29 +9,20 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use portolan_expression::parse_range;
-use portolan_proto::Name;
-use portolan_text::words;
-
 use portolan_corefile::address::split_host_port;
 use portolan_corefile::duration::SignedDuration;
+use portolan_corefile::setting::not_empty;
 use portolan_corefile::words::parse_integer;
-use portolan_corefile::zone::parse_zones;
+use portolan_expression::parse_range;
+use portolan_text::words;
 
-/// The address of an existing cluster member to join.
+use crate::config::ClusterAddress;
+
+/// A seed as it is written in the configuration, where its port is optional.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterSeed {
     /// The IP address or host name.
     pub host: String,
-    /// The port, or `None` for this member's cluster port.
-    pub port: Option<u16>,
-}
-
-/// The address that a member advertises to the other members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ClusterAddress {
-    /// The IP address, which is not unspecified, multicast or broadcast.
-    pub address: IpAddr,
     /// The port, or `None` for this member's cluster port.
     pub port: Option<u16>,
 }
@@ -150,27 +141,6 @@ pub(super) fn networks(text: &str) -> Result<Vec<IpNet>, String> {
     not_empty(text, networks.collect::<Result<_, _>>()?)
 }
 
-/// Parses a list of zone names, rejecting wildcards and address ranges.
-pub(super) fn zones(text: &str) -> Result<Vec<Name>, String> {
-    let mut zones = Vec::new();
-    for item in words(text) {
-        if item.starts_with("*.") {
-            return Err(format!(
-                "{item} (a zone includes all names below it: write {})",
-                item.trim_start_matches("*.")
-            ));
-        }
-        if item.parse::<IpNet>().is_ok() {
-            return Err(format!(
-                "{item} (expected a zone name, not an address: PTR records are filtered by the \
-                 name that they point to)"
-            ));
-        }
-        zones.extend(parse_zones(item).map_err(|error| error.to_string())?);
-    }
-    not_empty(text, zones)
-}
-
 /// Parses the time for which the records of a failed member are kept, at most 24 h.
 pub(super) fn dead_hold(text: &str) -> Result<Duration, String> {
     hold(text, Duration::from_secs(24 * 60 * 60), "24h")
@@ -199,14 +169,6 @@ fn hold(text: &str, max: Duration, max_text: &str) -> Result<Duration, String> {
         .non_negative()
         .filter(|duration| *duration <= max)
         .ok_or_else(|| format!("{text} (0s to {max_text})"))
-}
-
-/// Rejects an empty list, which would turn a restriction into no restriction.
-fn not_empty<T>(text: &str, items: Vec<T>) -> Result<Vec<T>, String> {
-    if items.is_empty() {
-        return Err(format!("{text:?} (the list is empty)"));
-    }
-    Ok(items)
 }
 
 /// The valid lengths of a cluster label, in octets.
@@ -361,19 +323,6 @@ mod tests {
         );
         for bad in ["192.0.2.0/33", "x", "192.0.2.0/24,x", "", " , "] {
             assert!(networks(bad).is_err(), "{bad:?}");
-        }
-    }
-
-    #[test]
-    fn zones_are_names() {
-        let shown =
-            |text: &str| zones(text).map(|zones| zones.iter().map(ToString::to_string).collect());
-        assert_eq!(
-            shown("example.org, lan."),
-            Ok(vec!["example.org.".to_owned(), "lan.".to_owned()])
-        );
-        for bad in ["a..b", "192.0.2.0/24", ",", "*.example.org"] {
-            assert!(zones(bad).is_err(), "{bad:?}");
         }
     }
 

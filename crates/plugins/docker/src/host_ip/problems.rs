@@ -7,8 +7,7 @@ use portolan_problems::ProblemKind;
 
 pub(super) const LOST_HOST_ADDRESS: ProblemKind = ProblemKind::warning("lost_host_address");
 pub(super) const NO_HOST_ADDRESS: ProblemKind = ProblemKind::critical("no_host_address");
-pub(in crate::source) const WRONG_HOST_ADDRESS: ProblemKind =
-    ProblemKind::critical("wrong_host_address");
+pub(super) const WRONG_HOST_ADDRESS: ProblemKind = ProblemKind::critical("wrong_host_address");
 
 /// Describes a missing address. `effect` is a clause that says what `plugin` lacks without it.
 pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
@@ -39,7 +38,7 @@ pub(super) fn bridge_address(plugin: &'static str, address: IpAddr, bridge: &str
         .with_remedy("Set HOSTIP or host_ip to the address of this host in the LAN.")
 }
 
-pub(in crate::source) fn container_address(plugin: &'static str, address: IpAddr) -> Problem {
+pub(super) fn container_address(plugin: &'static str, address: IpAddr) -> Problem {
     let title = format!("Names point to {address}, the address of this server's own container.");
     wrong_address(plugin, address, title).with_remedy(
         "Set HOSTIP or host_ip to the address of the host in the LAN, or use the host network.",

@@ -2,14 +2,12 @@
 
 use std::net::IpAddr;
 
-use portolan_proto::is_private;
-
-use crate::directive::docker_cluster::cluster::ClusterOptions;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::DirectiveScope;
+use portolan_proto::is_private;
 
-/// The maximum number of seeds that a member uses.
-const MAX_SEEDS: usize = 64;
+use super::ClusterOptions;
+use crate::seeds::MAX_SEEDS;
 
 /// Reports conflicting ports, too many seeds, and a public address without a secret.
 pub(super) fn check(

@@ -1,6 +1,5 @@
 //! The secrets of a cluster, which must never appear in messages or logs.
 
-use std::fmt;
 use std::path::Path;
 
 use portolan_corefile::position::SourcePosition;
@@ -9,18 +8,11 @@ use portolan_corefile::secret_file::SecretFileError;
 use portolan_corefile::secret_file::read_file;
 use portolan_corefile::token::Token;
 
-/// A key or passphrase that encrypts the traffic between cluster members. `Debug` hides its value.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub enum ClusterSecret {
-    /// A key of 16, 24 or 32 octets.
-    Key(Vec<u8>),
-    /// A text of 8 octets or more that a key is derived from.
-    Passphrase(String),
-}
+use crate::config::ClusterSecret;
 
 /// An error from parsing a cluster secret. It never contains any part of the secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SecretError {
+enum SecretError {
     /// The length is not a valid key length.
     #[error("{0} bytes long, must be 16, 24 or 32")]
     NotKey(usize),
@@ -37,7 +29,7 @@ pub(crate) enum SecretError {
 
 /// An error from reading a file of cluster secrets.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ClusterSecretFileError {
+enum ClusterSecretFileError {
     /// The file cannot be read.
     #[error(transparent)]
     Read(#[from] SecretFileError),
@@ -108,15 +100,6 @@ impl ClusterSecret {
             return Err(SecretError::WeakPassphrase(text.len()));
         }
         Ok(Self::Passphrase(text.to_owned()))
-    }
-}
-
-impl fmt::Debug for ClusterSecret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Key(_) => "Key(…)",
-            Self::Passphrase(_) => "Passphrase(…)",
-        })
     }
 }
 

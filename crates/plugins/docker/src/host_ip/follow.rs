@@ -1,33 +1,59 @@
 //! Tracks the host addresses that local names point to.
 
-pub(super) mod problems;
-
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_config as config;
+use portolan_corefile::host_ip::HostAddresses;
 use portolan_problems::Problem;
 use portolan_problems::ProblemKind;
 use portolan_problems::ProblemReporter;
+use portolan_target::PublicAddresses;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
-use self::problems::LOST_HOST_ADDRESS;
-use self::problems::NO_HOST_ADDRESS;
-use self::problems::WRONG_HOST_ADDRESS;
-use super::context::SourceContext;
+use super::container_bridge;
+use super::problems;
+use super::problems::LOST_HOST_ADDRESS;
+use super::problems::NO_HOST_ADDRESS;
+use super::problems::WRONG_HOST_ADDRESS;
+
+/// The state of this host's network, and the lifetime of the tasks that follow it for one source.
+#[derive(Debug)]
+pub struct HostContext {
+    /// The detected addresses at which other hosts reach this host.
+    pub detected: watch::Receiver<Vec<IpAddr>>,
+    /// The addresses that this host has had and lost.
+    pub lost: watch::Receiver<BTreeSet<IpAddr>>,
+    /// The public addresses.
+    pub public: watch::Receiver<PublicAddresses>,
+    /// Tracks the spawned tasks.
+    pub tasks: TaskTracker,
+    /// Cancels the spawned tasks.
+    pub stop: CancellationToken,
+}
+
+impl HostContext {
+    /// Spawns a task that runs at most as long as the source.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(task));
+    }
+}
 
 /// A directive that needs the host's addresses, as described in logs and problems.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct AddressRequester {
+pub struct AddressRequester {
     /// The name of the directive.
-    pub(super) plugin: &'static str,
+    pub plugin: &'static str,
     /// A clause that describes the consequence of having no address.
-    pub(super) lost: &'static str,
+    pub lost: &'static str,
 }
 
 /// Reports errors in the detected addresses. They are raised as problems only while names use the
 /// addresses.
-pub(super) struct AddressReporter {
+#[derive(Debug)]
+pub struct AddressReporter {
     reporter: ProblemReporter,
     errors: Vec<Problem>,
     users: watch::Receiver<usize>,
@@ -35,7 +61,7 @@ pub(super) struct AddressReporter {
 
 impl AddressReporter {
     /// Creates a reporter for addresses that are in use while `users` is not zero.
-    pub(super) fn new(users: watch::Receiver<usize>) -> Self {
+    pub fn new(users: watch::Receiver<usize>) -> Self {
         Self {
             reporter: ProblemReporter::new(),
             errors: Vec::new(),
@@ -86,28 +112,28 @@ impl AddressReporter {
 impl AddressRequester {
     /// Returns a receiver for the addresses that a directive's names point to: the configured ones,
     /// plus the detected and public ones if enabled.
-    pub(super) fn follow(
+    pub fn follow(
         self,
-        host: &config::HostAddresses,
-        context: &SourceContext<'_>,
+        host: &HostAddresses,
+        context: &HostContext,
     ) -> watch::Receiver<Vec<IpAddr>> {
         let always_used = watch::channel(1).1;
         self.follow_with(host, AddressReporter::new(always_used), context)
     }
 
     /// Tracks the addresses like [`follow`](Self::follow), sending errors to `report`.
-    pub(super) fn follow_with(
+    pub fn follow_with(
         self,
-        host: &config::HostAddresses,
+        host: &HostAddresses,
         report: AddressReporter,
-        context: &SourceContext<'_>,
+        context: &HostContext,
     ) -> watch::Receiver<Vec<IpAddr>> {
         self.report_lost(&host.addresses, report.users.clone(), context);
         let mut own = self.follow_own(host, report, context);
         if host.public.is_empty() {
             return own;
         }
-        let (targets, mut public) = (host.public.clone(), context.parts.wan.public());
+        let (targets, mut public) = (host.public.clone(), context.public.clone());
         let (sender, addresses) =
             watch::channel(union(&own.borrow(), &public.borrow().resolve(&targets)));
         let follow = async move {
@@ -121,10 +147,7 @@ impl AddressRequester {
                 sender.send_replace(now);
             }
         };
-        context
-            .parts
-            .tasks
-            .spawn(context.stop.clone().run_until_cancelled_owned(follow));
+        context.spawn(follow);
         addresses
     }
 
@@ -133,13 +156,13 @@ impl AddressRequester {
         self,
         configured: &[IpAddr],
         mut users: watch::Receiver<usize>,
-        context: &SourceContext<'_>,
+        context: &HostContext,
     ) {
         if configured.is_empty() {
             return;
         }
         let configured: BTreeSet<IpAddr> = configured.iter().copied().collect();
-        let mut lost = context.parts.network.lost();
+        let mut lost = context.lost.clone();
         let follow = async move {
             let reporter = ProblemReporter::new();
             loop {
@@ -155,22 +178,21 @@ impl AddressRequester {
                 }
             }
         };
-        let follow = context.stop.clone().run_until_cancelled_owned(follow);
-        context.parts.tasks.spawn(follow);
+        context.spawn(follow);
     }
 
     /// Tracks the configured and detected addresses, without the public one.
     fn follow_own(
         self,
-        host: &config::HostAddresses,
+        host: &HostAddresses,
         mut report: AddressReporter,
-        context: &SourceContext<'_>,
+        context: &HostContext,
     ) -> watch::Receiver<Vec<IpAddr>> {
         if !host.detect {
             return watch::channel(host.addresses.clone()).1;
         }
         let configured = host.addresses.clone();
-        let mut found = context.parts.network.addresses();
+        let mut found = context.detected.clone();
         let (sender, addresses) = watch::channel(union(&configured, &found.borrow_and_update()));
         self.report(&addresses.borrow(), &configured, &mut report);
         let follow = async move {
@@ -180,8 +202,7 @@ impl AddressRequester {
                 sender.send_replace(now);
             }
         };
-        let follow = context.stop.clone().run_until_cancelled_owned(follow);
-        context.parts.tasks.spawn(follow);
+        context.spawn(follow);
         addresses
     }
 
@@ -205,7 +226,7 @@ impl AddressRequester {
         }
         let mut wrong = Vec::new();
         for &address in addresses.iter().filter(|it| !configured.contains(it)) {
-            let Some(bridge) = portolan_docker::container_bridge(address) else {
+            let Some(bridge) = container_bridge(address) else {
                 continue;
             };
             let problem = problems::bridge_address(plugin, address, &bridge);

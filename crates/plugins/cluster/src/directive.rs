@@ -1,0 +1,191 @@
+//! The `cluster_…` properties of `docker-cluster`.
+
+mod check;
+mod environment;
+mod secret;
+mod values;
+
+use std::net::IpAddr;
+use std::net::Ipv4Addr;
+use std::net::SocketAddr;
+
+use ipnet::IpNet;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::setting;
+use portolan_corefile::setting::read_list;
+use portolan_corefile::setting::read_value;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::words::is_true;
+
+pub use self::values::ClusterSeed;
+use self::values::DEFAULT_DISCOVERY_PORT;
+use crate::config::ClusterAddress;
+use crate::config::ClusterConfig;
+use crate::config::ClusterSecret;
+use crate::config::ClusterSettings;
+use crate::config::ReplicationRules;
+use crate::config::Seed;
+
+/// The cluster settings of `docker-cluster`, which share names with other servers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterOptions {
+    /// Whether names are shared. Default no.
+    pub enabled: bool,
+    /// TCP and UDP port of the membership protocol, 1..=65535. Default 7946.
+    pub port: u16,
+    /// The members to join. If empty, members are discovered by broadcast.
+    pub seeds: Vec<ClusterSeed>,
+    /// The name of this member. Defaults to the host name.
+    pub node_name: Option<String>,
+    /// Address to bind. Default `0.0.0.0`.
+    pub bind_address: IpAddr,
+    /// The address at which other members reach this one. Detected by default.
+    pub advertise: Option<ClusterAddress>,
+    /// UDP port of discovery. Default 8889.
+    pub discovery_port: u16,
+    /// Label that keeps clusters apart, 128 octets of printable ASCII at
+    /// most. Not secret. Default empty.
+    pub label: String,
+    /// The networks that members' addresses must be in. Empty allows any.
+    pub networks: Vec<IpNet>,
+    /// The limits on the records of members.
+    pub rules: ReplicationRules,
+    /// The secrets for cluster traffic: the first encrypts, and all of them decrypt. Empty means
+    /// plaintext.
+    pub secrets: Vec<ClusterSecret>,
+}
+
+impl Default for ClusterOptions {
+    fn default() -> Self {
+        Self {
+            enabled: false,
+            port: 7946,
+            seeds: Vec::new(),
+            node_name: None,
+            bind_address: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+            advertise: None,
+            discovery_port: DEFAULT_DISCOVERY_PORT,
+            label: String::new(),
+            networks: Vec::new(),
+            rules: ReplicationRules::default(),
+            secrets: Vec::new(),
+        }
+    }
+}
+
+impl ClusterOptions {
+    /// Returns the configuration of the member, with the defaults that depend on the host filled
+    /// in, or `None` if clustering is disabled. `host_ips` are the configured host addresses.
+    pub fn member(
+        &self,
+        host_name: impl FnOnce() -> String,
+        host_ips: &[IpAddr],
+    ) -> Option<ClusterConfig> {
+        let seeds = self.seeds.iter().map(|seed| Seed {
+            host: seed.host.clone(),
+            port: seed.port.unwrap_or(self.port),
+        });
+        self.enabled.then(|| ClusterConfig {
+            name: self.node_name.clone().unwrap_or_else(host_name),
+            bind: SocketAddr::new(self.bind_address, self.port),
+            advertise: self.advertise,
+            host_ips: host_ips.to_vec(),
+            label: self.label.clone(),
+            networks: self.networks.clone(),
+            discovery_port: self.discovery_port,
+            settings: ClusterSettings {
+                seeds: seeds.collect(),
+                secrets: self.secrets.clone(),
+                rules: self.rules.clone(),
+            },
+        })
+    }
+}
+
+/// A parser for the cluster settings of the `docker-cluster` directives of one server block.
+#[derive(Debug, Default)]
+pub struct ClusterParser {
+    options: ClusterOptions,
+    /// The argument of `cluster_secret_file`. The file is read only if the environment has no
+    /// secret.
+    secret_file: Option<Token>,
+}
+
+impl ClusterParser {
+    /// Parses one property, and rejects it if it is not a cluster property.
+    pub fn read_property(&mut self, words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
+        if words.current().text != "cluster_secret_file" {
+            return read_property(words, &mut self.options);
+        }
+        let token = words.expect()?.clone();
+        words.end()?;
+        self.secret_file = Some(token);
+        Ok(())
+    }
+
+    /// Applies the deprecated environment variable of Joyride 1.
+    pub fn apply_legacy_environment(
+        &mut self,
+        scope: &mut DirectiveScope<'_>,
+        position: &SourcePosition,
+    ) {
+        environment::apply_legacy(scope, position, &mut self.options);
+    }
+
+    /// Applies the environment variables, loads the secrets and checks the result. Errors are
+    /// reported at `position`.
+    pub fn finish(
+        self,
+        scope: &mut DirectiveScope<'_>,
+        position: &SourcePosition,
+    ) -> ClusterOptions {
+        let mut options = self.options;
+        environment::apply(scope, position, &mut options);
+        options.secrets = secret::find(scope, position, self.secret_file.as_ref());
+        check::check(scope, position, &options);
+        options
+    }
+}
+
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    cluster: &mut ClusterOptions,
+) -> Result<(), ConfigError> {
+    match words.current().text.as_str() {
+        "cluster_enabled" => cluster.enabled = is_true(&words.expect()?.text),
+        "cluster_port" => cluster.port = read_value(words, values::port)?,
+        "cluster_seeds" => cluster.seeds.extend(read_list(words, values::seeds)?),
+        "node_name" => cluster.node_name = Some(read_value(words, values::node_name)?),
+        "cluster_bind_addr" => cluster.bind_address = read_value(words, values::bind_address)?,
+        "cluster_advertise_addr" => {
+            cluster.advertise = Some(read_value(words, values::advertise_address)?);
+        }
+        "discovery_port" => cluster.discovery_port = read_value(words, values::discovery_port)?,
+        "cluster_label" => cluster.label = read_value(words, values::label)?,
+        "cluster_networks" => cluster.networks.extend(read_list(words, values::networks)?),
+        "cluster_allowed_zones" => {
+            let zones = read_list(words, setting::zones)?;
+            cluster.rules.allowed_zones.extend(zones);
+        }
+        "cluster_dead_hold" => {
+            cluster.rules.dead_hold = read_value(words, values::dead_hold)?;
+        }
+        "cluster_leave_hold" => {
+            cluster.rules.leave_hold = read_value(words, values::leave_hold)?;
+        }
+        "cluster_max_records" => {
+            cluster.rules.max_records = read_value(words, values::max_records)?
+        }
+        "cluster_secret" => {
+            return Err(words.error(
+                "cluster_secret is not allowed in the configuration file: set the environment \
+                 variable CLUSTER_SECRET, or name a file in cluster_secret_file",
+            ));
+        }
+        _ => return Err(words.unknown_property()),
+    }
+    words.end()
+}

@@ -1,0 +1,74 @@
+//! The environment variables for the cluster settings. They override the file, and an empty one is
+//! treated as unset.
+
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::setting;
+use portolan_corefile::setting::EnvOverrides;
+use portolan_corefile::words::is_true;
+
+use super::ClusterOptions;
+use super::values;
+
+/// Applies the cluster variables, except for the secret. They are validated even if clustering is
+/// disabled.
+pub(super) fn apply(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    into: &mut ClusterOptions,
+) {
+    if let Some(value) = scope.variable("CLUSTER_ENABLED") {
+        into.enabled = is_true(&value);
+    }
+    let mut set = EnvOverrides { scope, position };
+    set.apply("NODE_NAME", &mut into.node_name, |value| {
+        values::node_name(value).map(Some)
+    });
+    set.apply("CLUSTER_PORT", &mut into.port, values::port);
+    set.apply("CLUSTER_SEEDS", &mut into.seeds, values::seeds);
+    set.apply(
+        "CLUSTER_BIND_ADDR",
+        &mut into.bind_address,
+        values::bind_address,
+    );
+    set.apply("CLUSTER_ADVERTISE_ADDR", &mut into.advertise, |value| {
+        values::advertise_address(value).map(Some)
+    });
+    set.apply(
+        "DISCOVERY_PORT",
+        &mut into.discovery_port,
+        values::discovery_port,
+    );
+    set.apply("CLUSTER_LABEL", &mut into.label, values::label);
+    set.apply("CLUSTER_NETWORKS", &mut into.networks, values::networks);
+    set.apply(
+        "CLUSTER_ALLOWED_ZONES",
+        &mut into.rules.allowed_zones,
+        setting::zones,
+    );
+    set.apply(
+        "CLUSTER_DEAD_HOLD",
+        &mut into.rules.dead_hold,
+        values::dead_hold,
+    );
+    set.apply(
+        "CLUSTER_LEAVE_HOLD",
+        &mut into.rules.leave_hold,
+        values::leave_hold,
+    );
+}
+
+/// Applies the deprecated variable of Joyride 1, which the current ones override.
+pub(super) fn apply_legacy(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    into: &mut ClusterOptions,
+) {
+    if let Some(value) = scope.variable("JOYRIDE_ENABLE_SERF") {
+        into.enabled = is_true(&value);
+        scope.sink.warn(
+            position,
+            "JOYRIDE_ENABLE_SERF is deprecated: use CLUSTER_ENABLED",
+        );
+    }
+}

@@ -1,0 +1,351 @@
+//! The container settings of the `docker-cluster` directive.
+//!
+//! As in Joyride, environment variables override the file.
+
+mod environment;
+mod names;
+
+use std::fmt;
+use std::time::Duration;
+
+use ipnet::IpNet;
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::fallthrough;
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::host_ip::HostAddresses;
+use portolan_corefile::host_ip::read_host;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::setting;
+use portolan_corefile::token::Token;
+use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::VALID_ACTIONS;
+use portolan_corefile::values::networks;
+use portolan_corefile::values::read_ttl;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_proto::Name;
+use portolan_target::AddressTarget;
+use portolan_text::LabelSelector;
+use portolan_text::NamePattern;
+
+/// The settings of `docker-cluster` that concern the containers of this host and their names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DockerSettings {
+    /// The Docker Engines to watch. Empty for `DOCKER_HOST`, or else the
+    /// default socket.
+    pub endpoints: Vec<DockerEndpoint>,
+    /// The host addresses that the names point to.
+    pub host: HostAddresses,
+    /// The labels that contain names, in order of precedence. Default `coredns.host.name` and
+    /// `joyride.host.name`.
+    pub labels: Vec<String>,
+    /// Whether Traefik router rules in labels also provide names. Default no.
+    pub traefik_labels: bool,
+    /// The label prefixes of caddy-docker-proxy whose sites also provide names. Default none.
+    pub caddy_labels: Vec<String>,
+    /// Whether the environment variables of nginx-proxy also provide names. Default no.
+    pub nginx_proxy: bool,
+    /// The patterns that derive names from container metadata. Default none.
+    pub names: Vec<NamePattern>,
+    /// If set, names point to the container's own address in these networks instead of the host's.
+    /// An empty list selects the network of the container's default route. Default `None`.
+    pub own_networks: Option<Vec<String>>,
+    /// Patterns and the labels of other tools apply only to containers that match one of these
+    /// selectors. Empty, the default, matches all.
+    pub only: Vec<LabelSelector>,
+    /// The zones that the names of local containers must be in. Default none, which allows all
+    /// names except those that are too dangerous to redirect.
+    pub allowed_zones: Vec<Name>,
+    /// Whether the labels of Swarm services are read as well. Default no.
+    pub swarm: bool,
+    /// TTL in seconds, 0..=2147483647. Default 60.
+    pub ttl: u32,
+    /// The unknown names that fall through to the next stage.
+    pub fallthrough: Option<Fallthrough>,
+    /// Whether types other than A, AAAA and PTR of a known name go to the
+    /// next stage. Default no.
+    pub fallthrough_unsupported: bool,
+    /// The response to an unknown name. By default the query is dropped.
+    pub unknown_action: UnknownAction,
+    /// The time for which the names of a stopped container are still served. Default 5 s.
+    pub linger: Duration,
+    /// Whether the names of a stopped container are served beyond `linger`, until it is removed.
+    /// Default no.
+    pub keeps_stopped: bool,
+    /// Whether a container with a health check must be healthy. Default no.
+    pub healthy_only: bool,
+    /// Whether labels may request health checks of addresses on other hosts. Default no.
+    pub checks_anywhere: bool,
+    /// Whether PTR records are served for the addresses. Default yes.
+    pub reverse: bool,
+    /// TTL of a negative answer in seconds. Default 30.
+    pub negative_ttl: u32,
+    /// If set, a client gets only the addresses in its own network when a name has several. The
+    /// list defines the networks; an empty list uses the host's. Default `None`.
+    pub localise_queries: Option<Vec<IpNet>>,
+    /// The maximum number of names per container, 1..=10000. Default 100.
+    pub max_names: usize,
+    /// A name for the host itself, from `JOYRIDE_HOSTNAME` if `JOYRIDE_HOSTNAME_DNS_ENTRY` is true.
+    /// Default none.
+    pub host_name: Option<Name>,
+}
+
+impl Default for DockerSettings {
+    fn default() -> Self {
+        Self {
+            endpoints: Vec::new(),
+            host: HostAddresses::detected(),
+            labels: DEFAULT_LABELS.map(str::to_owned).to_vec(),
+            traefik_labels: false,
+            caddy_labels: Vec::new(),
+            nginx_proxy: false,
+            names: Vec::new(),
+            own_networks: None,
+            only: Vec::new(),
+            allowed_zones: Vec::new(),
+            swarm: false,
+            ttl: 60,
+            fallthrough: None,
+            fallthrough_unsupported: false,
+            unknown_action: UnknownAction::Drop,
+            linger: DEFAULT_LINGER,
+            keeps_stopped: false,
+            healthy_only: false,
+            checks_anywhere: false,
+            reverse: true,
+            negative_ttl: 30,
+            localise_queries: None,
+            max_names: 100,
+            host_name: None,
+        }
+    }
+}
+
+impl DockerSettings {
+    /// Overrides the settings with environment variables. Errors are reported at `position`.
+    pub fn apply_environment(&mut self, scope: &mut DirectiveScope<'_>, position: &SourcePosition) {
+        environment::apply(scope, position, self);
+    }
+
+    /// Returns whether names point to the public addresses. If so, they exist before the addresses
+    /// are known.
+    pub(crate) fn host_is_public(&self) -> bool {
+        !self.host.public.is_empty()
+    }
+
+    /// Returns whether names point to the public addresses of both families, one of which may be
+    /// unknown.
+    pub(crate) fn host_is_wan(&self) -> bool {
+        self.host.public.contains(&AddressTarget::Wan)
+    }
+}
+
+/// The URL of a Docker Engine API, with the scheme `unix`, `tcp`, `http` or `https`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct DockerEndpoint(String);
+
+impl DockerEndpoint {
+    /// Parses a URL or an absolute socket path. Returns `None` if it is neither.
+    pub fn parse(text: &str) -> Option<Self> {
+        if text.starts_with('/') {
+            return Some(Self(format!("unix://{text}")));
+        }
+        let (scheme, rest) = text.split_once("://")?;
+        let known = match scheme.to_ascii_lowercase().as_str() {
+            "unix" => rest.starts_with('/'),
+            "tcp" | "http" | "https" => !rest.is_empty(),
+            _ => false,
+        };
+        known.then(|| Self(text.to_owned()))
+    }
+
+    /// Returns the URL.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for DockerEndpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A parser for the container settings of the `docker-cluster` directives of one server block.
+#[derive(Debug)]
+pub struct DockerParser {
+    docker: DockerSettings,
+    /// The `fallthrough_unsupported` property, if it is written.
+    unsupported: Option<Token>,
+    /// The `healthy_only` property, if it is written.
+    healthy_only: Option<Token>,
+}
+
+impl Default for DockerParser {
+    fn default() -> Self {
+        Self {
+            docker: DockerSettings {
+                labels: Vec::new(),
+                ..DockerSettings::default()
+            },
+            unsupported: None,
+            healthy_only: None,
+        }
+    }
+}
+
+impl DockerParser {
+    /// Parses one property. A property that is not a container setting is passed to `other`.
+    pub fn read_property(
+        &mut self,
+        words: &mut ArgumentCursor<'_>,
+        scope: &mut DirectiveScope<'_>,
+        other: impl FnOnce(&mut ArgumentCursor<'_>) -> Result<(), ConfigError>,
+    ) -> Result<(), ConfigError> {
+        match words.current().text.as_str() {
+            "fallthrough_unsupported" => self.unsupported = Some(words.current().clone()),
+            "healthy_only" => self.healthy_only = Some(words.current().clone()),
+            "names" | "names_of" | "only" | "target" => {
+                return names::read_property(words, scope, &mut self.docker);
+            }
+            tool if names::is_tool(tool) => {
+                let message = format!("unknown property '{tool}' (write 'names_of {tool}')");
+                return Err(words.error(message));
+            }
+            _ => return read_property(words, &mut self.docker, other),
+        }
+        words.end()
+    }
+
+    /// Checks the properties against each other, and returns the settings that the file defines.
+    pub fn finish(self, scope: &mut DirectiveScope<'_>) -> DockerSettings {
+        let Self {
+            mut docker,
+            unsupported,
+            healthy_only,
+        } = self;
+        docker.fallthrough_unsupported =
+            fallthrough::unsupported(scope, unsupported.as_ref(), docker.fallthrough.as_ref());
+        docker.healthy_only = healthy_only.is_some();
+        if let Some(token) = healthy_only.filter(|_| docker.keeps_stopped) {
+            let message = "healthy_only removes the names of unhealthy containers, which conflicts \
+                       with linger until-removed, which keeps the names of stopped containers: \
+                       remove one of them";
+            scope.error_at(&token, message);
+        }
+        if docker.labels.is_empty() {
+            docker.labels = DEFAULT_LABELS.map(str::to_owned).to_vec();
+        }
+        docker
+    }
+}
+
+fn read_property(
+    words: &mut ArgumentCursor<'_>,
+    docker: &mut DockerSettings,
+    other: impl FnOnce(&mut ArgumentCursor<'_>) -> Result<(), ConfigError>,
+) -> Result<(), ConfigError> {
+    match words.current().text.as_str() {
+        "docker_socket" => {
+            for token in words.expect_rest()? {
+                let endpoint = DockerEndpoint::parse(&token.text).ok_or_else(|| {
+                    words.error_at(token, bad_endpoint("docker_socket", &token.text))
+                })?;
+                docker.endpoints.push(endpoint);
+            }
+        }
+        "host_ip" => docker.host = read_host(words)?,
+        "label" => docker
+            .labels
+            .extend(words.expect_rest()?.iter().map(|token| token.text.clone())),
+        "label_allowed_zones" => {
+            let zones = setting::read_list(words, setting::zones)?;
+            docker.allowed_zones.extend(zones);
+        }
+        "ttl" => docker.ttl = read_ttl(words)?,
+        "fallthrough" => docker.fallthrough = Some(Fallthrough::read(words)?),
+        "unknown_action" => {
+            let token = words.expect()?;
+            docker.unknown_action = UnknownAction::parse(&token.text).ok_or_else(|| {
+                words.error(format!(
+                    "invalid unknown_action: {} ({VALID_ACTIONS})",
+                    token.text
+                ))
+            })?;
+        }
+        "linger" => {
+            let is_until_removed = |token: &&Token| token.text == UNTIL_REMOVED;
+            docker.keeps_stopped = words.peek().filter(is_until_removed).is_some();
+            docker.linger = match docker.keeps_stopped {
+                true => words.expect().map(|_| DEFAULT_LINGER)?,
+                false => read_linger(words)?,
+            };
+        }
+        "traefik_labels" => docker.traefik_labels = true,
+        "swarm" => docker.swarm = true,
+        "label_checks" => {
+            docker.checks_anywhere = match words.expect()?.text.as_str() {
+                "any" => true,
+                "local" => false,
+                other => {
+                    return Err(
+                        words.error(format!("invalid label_checks: {other} (local or any)"))
+                    );
+                }
+            };
+        }
+        "no_reverse" => docker.reverse = false,
+        "negative_ttl" => docker.negative_ttl = words.count("negative_ttl")?,
+        "localise_queries" => docker.localise_queries = Some(networks(words)?),
+        "max_names" => {
+            docker.max_names = words.count("max_names")?;
+            if !MAX_NAMES.contains(&docker.max_names) {
+                return Err(words.error(format!(
+                    "max_names must be between {} and {}",
+                    MAX_NAMES.start(),
+                    MAX_NAMES.end()
+                )));
+            }
+        }
+        _ => return other(words),
+    }
+    words.end()
+}
+
+/// Parses the duration of `linger`.
+fn read_linger(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
+    let word = words.peek().filter(|word| !word.text.is_empty());
+    match word.filter(|word| word.text.chars().all(char::is_alphabetic)) {
+        Some(word) => Err(words.error_at(
+            word,
+            format!(
+                "invalid linger: {} (a time such as 30s, or {UNTIL_REMOVED})",
+                word.text
+            ),
+        )),
+        None => words.duration("linger"),
+    }
+}
+
+/// Returns the error message for an invalid engine endpoint.
+fn bad_endpoint(what: &str, text: &str) -> String {
+    let remedy = if text.contains(':') && !text.contains('/') {
+        format!("write tcp://{text}")
+    } else {
+        "a URL such as unix:///var/run/docker.sock or tcp://host:2375".to_owned()
+    };
+    format!("invalid {what}: {text} ({remedy})")
+}
+
+/// The labels that contain names, unless others are configured.
+const DEFAULT_LABELS: [&str; 2] = ["coredns.host.name", "joyride.host.name"];
+
+/// The default time for which the names of a stopped container are still served: longer than a
+/// restart or a recreate takes.
+const DEFAULT_LINGER: Duration = Duration::from_secs(5);
+
+/// The `linger` keyword that keeps names until the container is removed.
+const UNTIL_REMOVED: &str = "until-removed";
+
+/// The valid range of `max_names`.
+const MAX_NAMES: std::ops::RangeInclusive<usize> = 1..=10_000;

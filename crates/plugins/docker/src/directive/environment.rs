@@ -1,0 +1,93 @@
+//! The environment variables for the container settings. They override the file, and an empty one
+//! is treated as unset.
+
+use portolan_corefile::host_ip::host_of_environment;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::setting;
+use portolan_corefile::setting::EnvOverrides;
+use portolan_corefile::unknown_action::UnknownAction;
+use portolan_corefile::unknown_action::VALID_ACTIONS;
+use portolan_corefile::words::is_true;
+use portolan_proto::Name;
+use portolan_text::unquoted;
+use portolan_text::words;
+
+use super::DockerEndpoint;
+use super::DockerSettings;
+use super::bad_endpoint;
+
+/// Applies all variables. Errors name the variable, and are reported at the position of the
+/// directive.
+pub(super) fn apply(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    docker: &mut DockerSettings,
+) {
+    apply_legacy(scope, position, docker);
+    if let Some(host) = host_of_environment(scope, position) {
+        docker.host = host;
+    }
+    if let Some(value) = scope.variable("DOCKER_SOCKET") {
+        docker.endpoints.clear();
+        for text in words(&value) {
+            match DockerEndpoint::parse(text) {
+                Some(endpoint) => docker.endpoints.push(endpoint),
+                None => scope.error_in(position, bad_endpoint("DOCKER_SOCKET env var", text)),
+            }
+        }
+    }
+    if let Some(value) = scope.variable("DNS_UNKNOWN_ACTION") {
+        match UnknownAction::parse(unquoted(&value)) {
+            Some(action) => docker.unknown_action = action,
+            None => scope.error_in(
+                position,
+                format!("invalid DNS_UNKNOWN_ACTION env var: {value} ({VALID_ACTIONS})"),
+            ),
+        }
+    }
+    let zones = &mut docker.allowed_zones;
+    EnvOverrides { scope, position }.apply("LABEL_ALLOWED_ZONES", zones, setting::zones);
+    apply_host_name(scope, position, docker);
+}
+
+/// Applies `JOYRIDE_HOSTNAME`, the host's own name, if `JOYRIDE_HOSTNAME_DNS_ENTRY` is true.
+fn apply_host_name(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    docker: &mut DockerSettings,
+) {
+    let Some(text) = scope.variable("JOYRIDE_HOSTNAME") else {
+        return;
+    };
+    let entry = scope.variable("JOYRIDE_HOSTNAME_DNS_ENTRY");
+    if !entry.is_some_and(|value| is_true(&value)) {
+        return;
+    }
+    match Name::from_ascii_or_idn(&text) {
+        Ok(name) if !name.is_root() && !name.is_wildcard() => docker.host_name = Some(name),
+        // An invalid host name is not worth refusing to start.
+        _ => scope.sink.warn(
+            position,
+            format!("invalid JOYRIDE_HOSTNAME env var: {text}: it has no effect"),
+        ),
+    }
+}
+
+/// Applies the deprecated variable of Joyride 1, which the current ones override.
+fn apply_legacy(
+    scope: &mut DirectiveScope<'_>,
+    position: &SourcePosition,
+    docker: &mut DockerSettings,
+) {
+    if let Some(value) = scope.variable("JOYRIDE_NXDOMAIN_ENABLED") {
+        // Any other value leaves the action as it is.
+        if is_true(&value) {
+            docker.unknown_action = UnknownAction::NxDomain;
+        }
+        scope.sink.warn(
+            position,
+            "JOYRIDE_NXDOMAIN_ENABLED is deprecated: use DNS_UNKNOWN_ACTION=nxdomain",
+        );
+    }
+}
