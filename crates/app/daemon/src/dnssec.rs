@@ -1,14 +1,12 @@
-//! The keys of `dnssec` directives and the commands that report on them. Zones are signed in
-//! `pipeline::zones::signing`.
-
-mod check;
-mod clock;
 mod ds;
-mod keys;
 
-pub(crate) use self::check::PRESIGNED;
-pub(crate) use self::check::check;
-pub(crate) use self::clock::earliest_plausible;
-pub(crate) use self::clock::now;
+pub(crate) use portolan_authority::dnssec::KeyFiles;
+use portolan_authority::dnssec::now;
+use portolan_config::ServerBlock;
+use portolan_files::zones::ZoneFileFinding;
+
 pub(crate) use self::ds::ds;
-pub(crate) use self::keys::KeyFiles;
+
+pub(crate) fn check(block: &ServerBlock) -> Vec<ZoneFileFinding> {
+    portolan_authority::dnssec::check(block.dnssec.as_ref(), &block.file)
+}

@@ -1,37 +1,32 @@
-//! Replication of zones between servers.
+//! Authoritative zones: the `file`, `auto`, `zone`, `secondary`, `transfer` and `dnssec` directives.
 //!
-//! As a primary: [`ZoneNotifier`] watches the zones that a server block serves, updates their
-//! journals, and sends NOTIFY to secondaries (RFC 1996). [`NotifyQueue`] decides what to send and
-//! when, without a socket or a clock. `lag` later checks that a secondary has the version that it
-//! acknowledged.
-//!
-//! As a secondary: [`SecondaryZoneSet`] holds zones from other servers. Each zone has a task that
-//! queries its primaries and publishes new versions.
+//! [`mod@file`], [`auto`], [`zone`] and [`secondary`] each provide the current state of their own
+//! zones, and so does `k8s_gateway`. The `assembly` module merges these zones with the block's local
+//! names and publishes the result as numbered versions. [`dnssec`] signs the versions, and
+//! [`transfer`] offers them to secondaries. [`ZoneServices::serve`] connects all this for one server
+//! block.
 
 #![forbid(unsafe_code)]
 
 pub mod active_zones;
+mod address;
+mod assembly;
 mod clock;
-mod expiry;
-mod lag;
-mod notifier;
-mod notify_queue;
+mod coverage;
+mod directive_zones;
+pub mod dnssec;
+pub mod file;
+mod k8s_gateway;
 mod primary;
 mod problems;
-mod schedule;
-mod secondary;
-mod secondary_zones;
-mod store;
+pub mod secondary;
+mod services;
+pub mod transfer;
+pub mod zone;
 
-pub use expiry::ExpiryMetrics;
-pub use notifier::ZoneNotifier;
-pub use notify_queue::NotifyOutcome;
-pub use notify_queue::NotifyQueue;
-pub use notify_queue::PendingNotify;
-pub use primary::PrimaryError;
-pub use primary::PrimaryServer;
-pub use secondary::NotifyTarget;
-pub use secondary_zones::SecondaryShared;
-pub use secondary_zones::SecondarySnapshot;
-pub use secondary_zones::SecondaryZoneSet;
-pub use store::ZoneStore;
+pub use file::auto;
+pub use secondary::ZoneStore;
+pub use services::BlockZones;
+pub use services::LocalNames;
+pub use services::ZoneDirectives;
+pub use services::ZoneServices;

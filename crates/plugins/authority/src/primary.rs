@@ -31,17 +31,17 @@ use tokio::time::timeout;
 
 /// A primary server from which zones are transferred.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PrimaryServer {
+pub(crate) struct PrimaryServer {
     /// The address and port of the server.
-    pub server: SocketAddr,
+    pub(crate) server: SocketAddr,
     /// The TSIG key for requests. If it is set, responses must be signed too.
-    pub key: Option<TsigKey>,
+    pub(crate) key: Option<TsigKey>,
 }
 
 /// The reason why a SOA query or a zone transfer from a primary failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum PrimaryError {
+pub(crate) enum PrimaryError {
     /// The server is unreachable or closed the connection.
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -76,7 +76,7 @@ impl PrimaryServer {
     /// # Errors
     ///
     /// Returns the error of the TCP query.
-    pub async fn serial(&self, apex: &Name) -> Result<u32, PrimaryError> {
+    pub(crate) async fn serial(&self, apex: &Name) -> Result<u32, PrimaryError> {
         for attempt_timeout in UDP_TIMEOUTS {
             let request = self.build_request(apex, Rtype::SOA, None);
             if let Ok(Ok(serial)) = timeout(attempt_timeout, self.query_udp(apex, request)).await {

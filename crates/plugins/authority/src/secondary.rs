@@ -1,27 +1,206 @@
-//! A secondary that receives NOTIFY.
+//! The `secondary` directive: zones transferred from other servers.
 
+pub(crate) mod expiry;
+mod problems;
+mod schedule;
+mod setup;
+mod store;
+mod zone_set;
+
+use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 
+use portolan_corefile::position::Located;
 use portolan_proto::Name;
-use portolan_tsig::TsigKey;
+use portolan_server::NotifyHandler;
+use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_tsig::TsigKeyring;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
+use tokio_util::task::TaskTracker;
 
-/// A secondary server to which NOTIFY messages are sent.
-#[derive(Clone, Debug)]
-pub struct NotifyTarget {
-    /// The secondary is notified about the zones at or below these names.
-    pub zones: Vec<Name>,
-    /// The address and port of the secondary.
-    pub server: SocketAddr,
-    /// The source address for NOTIFY, or `None` to let the system choose.
-    pub source: Option<IpAddr>,
-    /// The TSIG key with which NOTIFY messages are signed.
-    pub key: Option<TsigKey>,
+pub use self::setup::FORM;
+pub use self::setup::Primary;
+pub use self::setup::SecondaryZones;
+pub use self::setup::setup;
+pub use self::store::ZoneStore;
+pub use self::zone_set::SecondaryShared;
+pub(crate) use self::zone_set::SecondaryZoneSet;
+use crate::directive_zones::DirectiveZones;
+use crate::directive_zones::SerialSource;
+use crate::directive_zones::fallthrough_by_zone;
+use crate::primary::PrimaryServer;
+
+/// The running `secondary` directives. A reload keeps the zones of an unchanged directive, and a
+/// changed directive starts with the zones of its predecessor.
+pub(crate) struct SecondaryTasks {
+    /// The limits and metrics that all secondary zones share.
+    shared: SecondaryShared,
+    /// The running directives. Dead entries are removed lazily.
+    running: Mutex<Vec<Weak<RunningSecondary>>>,
+    /// Tracks the refresh tasks.
+    tasks: TaskTracker,
+    /// Cancels all refresh tasks.
+    stop: CancellationToken,
 }
 
-impl NotifyTarget {
-    /// Returns whether the secondary should be notified about the zone `apex`.
-    pub(crate) fn covers(&self, apex: &Name) -> bool {
-        self.zones.iter().any(|zone| apex.is_within(zone))
+/// The zones and refresh tasks of one `secondary` directive.
+struct RunningSecondary {
+    identity: SecondaryIdentity,
+    zone_set: Arc<SecondaryZoneSet>,
+    /// The IDs (keys and view) of the server blocks that have used these zones.
+    blocks: Mutex<BTreeSet<String>>,
+    /// Whether these zones have been registered with the readiness check.
+    gates_readiness: AtomicBool,
+    /// Cancels the refresh tasks.
+    stop: CancellationToken,
+    /// Cancels `stop` when the last block releases these zones.
+    _guard: DropGuard,
+}
+
+/// The settings of a `secondary` directive. Directives with equal settings share their zones.
+#[derive(Clone, PartialEq)]
+struct SecondaryIdentity {
+    zones: Vec<Name>,
+    primaries: Vec<PrimaryServer>,
+    /// The on-disk store for the last transferred versions, if configured.
+    store: Option<ZoneStore>,
+}
+
+/// Passes NOTIFY messages to all `secondary` directives of a block.
+#[derive(Debug)]
+struct NotifyDispatcher(Vec<Arc<SecondaryZoneSet>>);
+
+impl SecondaryTasks {
+    pub(crate) fn new(
+        shared: SecondaryShared,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Self {
+        Self {
+            shared,
+            running: Mutex::default(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        }
+    }
+
+    /// Returns the zones of a block's `secondary` directives, and the handler for their NOTIFY
+    /// messages.
+    pub(crate) fn for_block(
+        &self,
+        directives: &[Located<SecondaryZones>],
+        block_id: &str,
+        keys: &TsigKeyring,
+    ) -> (Vec<DirectiveZones>, Option<Arc<dyn NotifyHandler>>) {
+        let (mut directive_zones, mut zone_sets) = (Vec::new(), Vec::new());
+        for directive in directives {
+            let running = self.reuse_or_start(identity(directive, keys), block_id);
+            running.blocks().insert(block_id.to_owned());
+            zone_sets.push(Arc::clone(&running.zone_set));
+            directive_zones.push(DirectiveZones {
+                plugin: "secondary",
+                zones: running.zone_set.zones(),
+                serial_source: SerialSource::Primary,
+                fallthrough: fallthrough_by_zone(&directive.zones, directive.fallthrough.as_ref()),
+                _origin: running,
+            });
+        }
+        let notified =
+            (!zone_sets.is_empty()).then(|| Arc::new(NotifyDispatcher(zone_sets)) as Arc<_>);
+        (directive_zones, notified)
+    }
+
+    /// Delays readiness until the zones of new directives have been transferred for the first time.
+    pub(crate) fn gate_readiness(&self, readiness: &ReadinessGate) {
+        let all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        for running in all.iter().filter_map(Weak::upgrade) {
+            if !running.gates_readiness.swap(true, Ordering::Relaxed) {
+                let settled = running.zone_set.settled();
+                // Losing contact with a primary later does not affect readiness.
+                let always = watch::channel(true).1;
+                readiness.hold("secondary", &settled, always, running.stop.clone());
+            }
+        }
+    }
+
+    /// Returns the running zones with this identity, starting their refresh tasks if there are none
+    /// yet.
+    fn reuse_or_start(&self, identity: SecondaryIdentity, block_id: &str) -> Arc<RunningSecondary> {
+        let mut all = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|running| running.strong_count() > 0);
+        let mut running = all.iter().filter_map(Weak::upgrade);
+        if let Some(known) = running.find(|running| running.identity == identity) {
+            return known;
+        }
+        let SecondaryIdentity {
+            zones,
+            primaries,
+            store,
+        } = identity.clone();
+        // Another block or view may have a different zone of the same name.
+        let previous = |apex: &Name| {
+            let mut newest_first = all.iter().rev().filter_map(Weak::upgrade);
+            newest_first.find_map(|it| {
+                let snapshot = it.zone_set.snapshot(apex)?;
+                let is_same_zone =
+                    it.blocks().contains(block_id) || snapshot.is_from(&identity.primaries);
+                is_same_zone.then_some(snapshot)
+            })
+        };
+        let shared = self.shared.clone();
+        let zone_set = Arc::new(SecondaryZoneSet::new(
+            zones, primaries, store, shared, previous,
+        ));
+        let stop = self.stop.child_token();
+        for index in 0..zone_set.count() {
+            let refresh = Arc::clone(&zone_set).run_zone(index);
+            self.tasks
+                .spawn(stop.clone().run_until_cancelled_owned(refresh));
+        }
+        let running = Arc::new(RunningSecondary {
+            identity,
+            zone_set,
+            blocks: Mutex::default(),
+            gates_readiness: AtomicBool::new(false),
+            _guard: stop.clone().drop_guard(),
+            stop,
+        });
+        all.push(Arc::downgrade(&running));
+        running
+    }
+}
+
+impl RunningSecondary {
+    fn blocks(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn identity(directive: &SecondaryZones, keys: &TsigKeyring) -> SecondaryIdentity {
+    let primary = |primary: &Primary| PrimaryServer {
+        server: primary.server,
+        key: primary.key.as_ref().and_then(|key| keys.get(key).cloned()),
+    };
+    SecondaryIdentity {
+        zones: directive.zones.clone(),
+        primaries: directive.primaries.iter().map(primary).collect(),
+        store: directive.store.clone().map(ZoneStore::new),
+    }
+}
+
+impl NotifyHandler for NotifyDispatcher {
+    fn on_notify(&self, apex: &Name, from: IpAddr) -> bool {
+        // Notify every directive, without short-circuiting.
+        let accepted = self.0.iter().map(|zone_set| zone_set.notified(apex, from));
+        accepted.fold(false, |any, accepted| any | accepted)
     }
 }

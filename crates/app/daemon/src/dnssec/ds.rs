@@ -7,8 +7,8 @@ use anyhow::ensure;
 use portolan_proto::Name;
 use portolan_zone::dnssec::entry_keys;
 
-use super::clock::now;
-use super::keys::KeyFiles;
+use super::KeyFiles;
+use super::now;
 use crate::cli::ServerOptions;
 use crate::load::ConfigOrigin;
 

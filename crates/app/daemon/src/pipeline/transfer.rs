@@ -1,171 +1,35 @@
-//! The `transfer` directive: which clients may transfer a block's zones, and which secondaries are
-//! notified of changes.
-
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::Weak;
 
-use arc_swap::ArcSwap;
-use ipnet::IpNet;
-use portolan_authority::ExpiryMetrics;
-use portolan_authority::NotifyTarget;
-use portolan_authority::SecondaryShared;
-use portolan_authority::SecondaryZoneSet;
-use portolan_authority::ZoneNotifier;
-use portolan_config as config;
+use portolan_authority::BlockZones;
+use portolan_authority::secondary::SecondaryShared;
+use portolan_authority::transfer;
 use portolan_config::ServerBlock;
-use portolan_config::TransferClients;
-use portolan_server::TransferClient;
 use portolan_server::TransferHandler;
-use portolan_server::TransferLimiter;
-use portolan_server::TransferRule;
 use portolan_tsig::TsigKeyring;
-use portolan_zone::JournalSet;
-use prometheus::IntCounterVec;
-use prometheus::Opts;
 use prometheus::Registry;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::zones::BlockZones;
-
-/// The limits, metrics and journals that all zone transfers share across reloads.
-pub(crate) struct TransferServices {
-    /// Limits the number of concurrent outgoing transfers.
-    limiter: Arc<TransferLimiter>,
-    /// Counts finished transfers.
-    transfers: IntCounterVec,
-    /// Counts NOTIFY messages.
-    notifies: IntCounterVec,
-    /// The expiry time metrics of secondary zones.
-    expires: ExpiryMetrics,
-    /// The journals of each block, indexed by its keys and bind addresses so that they survive a
-    /// reload.
-    journals: Mutex<BTreeMap<String, Weak<ArcSwap<JournalSet>>>>,
-}
+pub(crate) struct TransferServices(transfer::TransferServices);
 
 impl TransferServices {
-    /// Creates the shared state and registers its metrics.
     pub(crate) fn new(registry: &Registry) -> anyhow::Result<Self> {
-        let counter = |name: &str, help: &str, labels: &[&str]| {
-            let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok::<_, prometheus::Error>(counter)
-        };
-        Ok(Self {
-            expires: ExpiryMetrics::register(registry)?,
-            limiter: Arc::default(),
-            transfers: counter(
-                "portolan_transfers_total",
-                "Zone transfers that ended.",
-                &["zone", "direction", "kind", "result"],
-            )?,
-            notifies: counter(
-                "portolan_notifies_total",
-                "Zone change notifications (NOTIFY), by direction and result.",
-                &["direction", "result"],
-            )?,
-            journals: Mutex::default(),
-        })
+        transfer::TransferServices::new(registry).map(Self)
     }
 
-    /// Creates the limits and metrics that all secondary zones share.
     pub(crate) fn secondary_shared(&self) -> SecondaryShared {
-        SecondaryShared {
-            transfer_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_TRANSFERS)),
-            query_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_QUERIES)),
-            transfers: self.transfers.clone(),
-            notifies: self.notifies.clone(),
-            expires: self.expires.clone(),
-        }
+        self.0.secondary_shared()
     }
 
-    /// Builds the handler of a block's outgoing transfers, or returns `None` if it has no
-    /// `transfer` directive. Secondaries are notified from the time `activated` is cancelled until
-    /// `stop` is.
     pub(super) fn transfers(
         &self,
         block: &ServerBlock,
         zones: &BlockZones,
         keys: &TsigKeyring,
         tasks: &TaskTracker,
-        (activated, stop): (&CancellationToken, &CancellationToken),
+        period: (&CancellationToken, &CancellationToken),
     ) -> Option<Arc<TransferHandler>> {
-        if block.transfer.is_empty() {
-            return None;
-        }
-        let journals = self.journals_of(block);
-        let directives = block.transfer.iter();
-        let secondaries = directives.flat_map(|transfer| secondaries(transfer, keys));
-        let notifier = ZoneNotifier::new(
-            Arc::clone(&journals),
-            secondaries.collect(),
-            self.notifies.clone(),
-        );
-        let (versions, activated) = (zones.transferred.versions(), activated.clone());
-        let notify = async move {
-            // A notified secondary queries immediately, so wait until the zones are served.
-            activated.cancelled().await;
-            notifier.run(versions).await;
-        };
-        tasks.spawn(stop.clone().run_until_cancelled_owned(notify));
-        let rules = block.transfer.iter().map(|transfer| TransferRule {
-            zones: transfer.zones.clone(),
-            clients: transfer.to.iter().map(client).collect(),
-        });
-        Some(Arc::new(TransferHandler {
-            zones: zones.transferred.clone(),
-            always_axfr: zones.always_whole.clone(),
-            journals,
-            rules: rules.collect(),
-            limiter: Arc::clone(&self.limiter),
-            count: self.transfers.clone(),
-        }))
+        self.0
+            .handler(&block.transfer, &zones.transferred, keys, tasks, period)
     }
-
-    /// Returns the block's journals from the previous configuration, or new ones.
-    fn journals_of(&self, block: &ServerBlock) -> Arc<ArcSwap<JournalSet>> {
-        let mut known = self.journals.lock().unwrap_or_else(PoisonError::into_inner);
-        known.retain(|_, journals| journals.strong_count() > 0);
-        let keys = format!("{:?} {:?}", block.keys, block.bind);
-        if let Some(journals) = known.get(&keys).and_then(Weak::upgrade) {
-            return journals;
-        }
-        let journals = Arc::new(ArcSwap::default());
-        known.insert(keys, Arc::downgrade(&journals));
-        journals
-    }
-}
-
-/// Translates a `to` entry into a client that may transfer zones.
-fn client(to: &config::TransferGrant) -> TransferClient {
-    TransferClient {
-        network: match to.clients {
-            TransferClients::Any => None,
-            TransferClients::Network(network) => Some(network),
-            TransferClients::Server(server) => Some(IpNet::from(server.ip())),
-        },
-        key: to.key.as_ref().map(|key| key.value.clone()),
-    }
-}
-
-/// Returns the secondaries to notify: the servers that a directive lists by address.
-fn secondaries(transfer: &config::Transfer, keys: &TsigKeyring) -> Vec<NotifyTarget> {
-    let secondary = |to: &config::TransferGrant| {
-        let TransferClients::Server(server) = to.clients else {
-            return None;
-        };
-        Some(NotifyTarget {
-            zones: transfer.zones.clone(),
-            server,
-            source: transfer
-                .source
-                .filter(|source| source.is_ipv4() == server.is_ipv4()),
-            key: to.key.as_ref().and_then(|key| keys.get(key)).cloned(),
-        })
-    };
-    transfer.to.iter().filter_map(secondary).collect()
 }

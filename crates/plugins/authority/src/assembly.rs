@@ -1,0 +1,459 @@
+//! Assembles a block's zones: merges the zones of its directives with its local names, and
+//! publishes the result as numbered versions. The caller supplies the time.
+
+mod divergence;
+mod draft;
+mod hidden;
+pub(crate) mod metrics;
+pub(crate) mod names;
+pub(crate) mod serials;
+pub(crate) mod updater;
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_cluster::ZoneVersion;
+use portolan_cluster::ZoneVersionExchange;
+use portolan_proto::Name;
+use portolan_server::ServedZones;
+use portolan_server::StartupProgress;
+use portolan_zone::MergedZone;
+use portolan_zone::Unavailable;
+use portolan_zone::Zone;
+use portolan_zone::ZoneMap;
+use portolan_zone::dnssec::ChainedZone;
+use portolan_zone::dnssec::Signer;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::draft::ZoneDraft;
+use self::draft::ZoneProvenance;
+use self::hidden::HiddenNames;
+use self::metrics::ZoneGauges;
+use self::metrics::ZoneMetrics;
+use self::names::LocalNameTracker;
+use self::serials::BlockSerials;
+use crate::clock::ClockReading;
+use crate::coverage::ZoneCoverage;
+use crate::directive_zones::DirectiveZones;
+use crate::directive_zones::SerialSource;
+use crate::dnssec::signing::SignerFactory;
+
+/// The state machine that merges, signs and versions the zones of one server block.
+pub(crate) struct ZoneAssembler {
+    /// The zones of each directive. If several provide the same zone, the first one wins.
+    directive_zones: Vec<DirectiveZones>,
+    /// The block's local names.
+    names: LocalNameTracker,
+    /// The loaded zones, by apex.
+    zones: BTreeMap<Name, AssembledZone>,
+    /// The zones' serials, which survive a reload.
+    serials: BlockSerials,
+    /// The loading progress of the block's name sources.
+    startup: StartupProgress,
+    /// Whether the first version is still waiting for the secondaries to report their serials.
+    awaits_secondaries: bool,
+    /// The exchange of zone versions with other cluster members, which keeps their serials in step.
+    versions: Option<ZoneVersionExchange>,
+    /// The handle through which the zones are served.
+    served: ServedZones,
+    families: ZoneMetrics,
+    /// The factory for zone signers, if the block signs zones.
+    signers: Option<SignerFactory>,
+    /// The zones as queries currently see them.
+    current: ZoneMap,
+    /// The earliest time for the next version.
+    next_version_at: Option<Instant>,
+    /// The local names that the zones hide.
+    hidden: HiddenNames,
+}
+
+/// A zone merged with the block's local names, with its signing state.
+struct AssembledZone {
+    /// The zone as its directive provides it.
+    base: Arc<Zone>,
+    /// The zone with the local names merged in.
+    merged: MergedZone,
+    /// The zone's signer, if this server signs it.
+    signer: Option<Arc<Signer>>,
+    /// The zone with its keys and NSEC chain, as last served.
+    chained: Option<ChainedZone>,
+    /// The source of the zone and of its serials.
+    origin: ZoneProvenance,
+    /// Whether the zone differs from its last published version.
+    has_changed: bool,
+    gauges: ZoneGauges,
+}
+
+/// The result of `ZoneAssembler::update`.
+struct ZoneUpdateResult {
+    /// The time at which the next version is due, if a change is pending.
+    due: Option<Instant>,
+    /// The replaced zones, to be freed once no query uses them.
+    replaced: Vec<Arc<ZoneMap>>,
+}
+
+impl ZoneAssembler {
+    pub(crate) fn new(
+        mut directive_zones: Vec<DirectiveZones>,
+        names: LocalNameTracker,
+        (startup, versions): (StartupProgress, Option<ZoneVersionExchange>),
+        serials: BlockSerials,
+        served: ServedZones,
+        families: ZoneMetrics,
+        signers: Option<SignerFactory>,
+    ) -> Self {
+        for directive_zones in &mut directive_zones {
+            directive_zones.zones.mark_changed();
+        }
+        Self {
+            directive_zones,
+            names,
+            zones: BTreeMap::new(),
+            serials,
+            startup,
+            awaits_secondaries: false,
+            versions,
+            served,
+            families,
+            signers,
+            current: ZoneMap::default(),
+            next_version_at: None,
+            hidden: HiddenNames::default(),
+        }
+    }
+
+    /// On first start, holds back the first version of locally numbered zones until
+    /// `end_secondary_wait` is called.
+    fn begin_secondary_wait(&mut self) {
+        self.awaits_secondaries = self.serials.is_unused();
+    }
+
+    /// Ends the wait for the serials of the secondaries.
+    fn end_secondary_wait(&mut self) {
+        self.awaits_secondaries = false;
+    }
+
+    /// Returns the zones covered by `within` for which `server` has not reported its serial yet.
+    fn unanswered(&self, within: &ZoneCoverage, server: SocketAddr) -> Vec<Name> {
+        let apexes = self.current.iter().map(|(apex, _)| apex);
+        let apexes = apexes.filter(|apex| within.covers(apex));
+        let open = apexes.filter(|apex| !self.serials.has_answered(server, apex));
+        open.cloned().collect()
+    }
+
+    /// Records a secondary's answer, and returns whether the zone needs a new version to get ahead
+    /// of it.
+    fn secondary_answered(&mut self, server: SocketAddr, apex: &Name, serial: Option<u32>) -> bool {
+        let is_ahead = self.serials.secondary_answered(server, apex, serial);
+        if let Some(zone) = self.zones.get_mut(apex) {
+            zone.has_changed |= is_ahead;
+        }
+        is_ahead
+    }
+
+    /// Schedules a new version for the zones whose serial should catch up with the clock.
+    fn catch_up(&mut self) {
+        for (apex, zone) in &mut self.zones {
+            zone.has_changed |= self.serials.catch_up(apex);
+        }
+    }
+
+    /// Returns the time at which the block was first served, which may have been before a reload.
+    fn started(&self) -> Instant {
+        self.serials.started()
+    }
+
+    /// Returns a receiver for the published versions.
+    fn published(&self) -> watch::Receiver<Arc<ZoneMap>> {
+        self.served.versions()
+    }
+
+    /// Returns the exchange of zone versions with other cluster members, if the block is clustered.
+    fn versions(&self) -> Option<&ZoneVersionExchange> {
+        self.versions.as_ref()
+    }
+
+    fn signers(&self) -> Option<&SignerFactory> {
+        self.signers.as_ref()
+    }
+
+    /// Handles a zone version announced by another cluster member.
+    fn on_member_version(&mut self, member: &Arc<str>, version: &ZoneVersion, now: Instant) {
+        let zone = self.zones.get_mut(&version.zone);
+        let plugin = zone.as_ref().map(|zone| zone.origin.plugin);
+        if self.serials.on_member_version(member, version, plugin, now)
+            && let Some(zone) = zone
+        {
+            zone.has_changed = true;
+        }
+    }
+
+    /// Returns one receiver per directive that signals changes to its zones.
+    fn changes(&self) -> Vec<watch::Receiver<ZoneMap>> {
+        let changes = self.directive_zones.iter().map(|directive_zones| {
+            let mut changes = directive_zones.zones.clone();
+            changes.mark_unchanged();
+            changes
+        });
+        changes.collect()
+    }
+
+    /// Applies the current zones and local names. Queries see the change immediately; a numbered
+    /// version follows within `MIN_VERSION_INTERVAL`.
+    fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
+        let replaced_zones = self.sync_zones();
+        let mut touched = self.sync_names(&replaced_zones);
+        touched.extend(self.sync_signers(&replaced_zones, now.seconds));
+        touched.extend(replaced_zones);
+        let has_changed = self.zones.values().any(|zone| zone.has_changed);
+        // A version published before the sources have loaded would remove their names from all
+        // secondaries.
+        let is_numbered_here = |zone: &AssembledZone| !zone.has_own_serial();
+        let waits_for_clock =
+            |zone: &AssembledZone| zone.has_changed && self.serials.must_wait(&zone.draft(), now);
+        let is_early = !self.startup.is_over()
+            || self.awaits_secondaries && self.zones.values().any(is_numbered_here)
+            || self.zones.values().any(waits_for_clock);
+        if is_early {
+            self.next_version_at = self
+                .next_version_at
+                .max(Some(now.instant + RECHECK_INTERVAL));
+        }
+        let is_due = has_changed && self.next_version_at.is_none_or(|next| next <= now.instant);
+        if is_due {
+            touched.extend(self.assign_serials(now));
+            self.next_version_at = Some(now.instant + MIN_VERSION_INTERVAL);
+        }
+        let mut replaced = Vec::new();
+        if !touched.is_empty() {
+            for apex in touched {
+                if let Some(zone) = self.zones.get_mut(&apex) {
+                    if zone.has_changed {
+                        let serial = self.serials.provisional(&zone.draft(), now);
+                        zone.merged = zone.merged.with_serial(serial);
+                    }
+                    self.current
+                        .insert(apex, Ok(Arc::new(zone.served().clone())));
+                }
+            }
+            let zones = Arc::new(self.current.clone());
+            replaced.push(self.served.set_current(Arc::clone(&zones)));
+            // Removing a zone or marking it unavailable needs no new serial.
+            if is_due || !has_changed {
+                replaced.push(self.served.publish(zones));
+            } else if self.served.versions().borrow().iter().next().is_none() {
+                // Until the first version exists, transfer clients get "not ready" and retry.
+                replaced.push(self.served.publish(Arc::new(self.not_ready())));
+            }
+        }
+        ZoneUpdateResult {
+            due: self.next_version_at.filter(|_| has_changed && !is_due),
+            replaced,
+        }
+    }
+
+    /// Returns the current zones, all marked as not ready.
+    fn not_ready(&self) -> ZoneMap {
+        let mut zones = ZoneMap::default();
+        for (apex, _) in self.current.iter() {
+            zones.insert(apex.clone(), Err(Unavailable::NotReady));
+        }
+        zones
+    }
+
+    /// Applies the directives' current zones, and returns the apexes of those that were added,
+    /// replaced or removed.
+    fn sync_zones(&mut self) -> BTreeSet<Name> {
+        let mut touched = BTreeSet::new();
+        // A closed channel may still hold an unseen last value.
+        let has_update =
+            |directive_zones: &DirectiveZones| directive_zones.zones.has_changed().unwrap_or(true);
+        if !self.directive_zones.iter().any(has_update) {
+            return touched;
+        }
+        let (mut directive_zones, mut origins) = (ZoneMap::default(), BTreeMap::new());
+        for directive in &mut self.directive_zones {
+            let zones = directive.zones.borrow_and_update();
+            for (apex, _) in zones.iter() {
+                origins
+                    .entry(apex.clone())
+                    .or_insert_with(|| ZoneProvenance {
+                        serial_source: directive.serial_source,
+                        plugin: directive.plugin,
+                        file_serial: zones.file_serial(apex),
+                        takes_local_names: self.names.overlap(apex),
+                    });
+            }
+            directive_zones.join(&zones);
+        }
+        let known = self.current.iter().map(|(apex, _)| apex);
+        let gone = known.filter(|apex| !origins.contains_key(*apex));
+        for apex in gone.cloned().collect::<Vec<Name>>() {
+            self.current.remove(&apex);
+            self.zones.remove(&apex);
+            self.serials.clear_problem(&apex);
+            touched.insert(apex);
+        }
+        for (apex, zone) in directive_zones.iter() {
+            let origin = origins.get(apex).copied().unwrap_or_default();
+            let known = self.zones.get(apex).filter(|known| known.origin == origin);
+            match zone {
+                Ok(base) if known.is_none_or(|known| !Arc::ptr_eq(&known.base, base)) => {
+                    let assembled = self.assemble(apex, base, origin);
+                    self.zones.insert(apex.clone(), assembled);
+                    self.current.insert(apex.clone(), Ok(Arc::clone(base)));
+                }
+                Err(unavailable) if self.current.unavailable_reason(apex) != Some(unavailable) => {
+                    self.zones.remove(apex);
+                    self.current.insert(apex.clone(), Err(unavailable));
+                }
+                _ => continue,
+            }
+            touched.insert(apex.clone());
+        }
+        touched
+    }
+
+    /// Creates the assembly state for a new or replaced zone.
+    fn assemble(&self, apex: &Name, base: &Arc<Zone>, origin: ZoneProvenance) -> AssembledZone {
+        AssembledZone {
+            base: Arc::clone(base),
+            merged: MergedZone::new((**base).clone()),
+            signer: None,
+            chained: self.zones.get(apex).and_then(|known| known.chained.clone()),
+            origin,
+            has_changed: true,
+            gauges: self.families.zone(apex),
+        }
+    }
+
+    /// Merges the changed local names into the zones, or all names if any zone was replaced.
+    /// Returns the apexes of the zones that changed.
+    fn sync_names(&mut self, replaced_zones: &BTreeSet<Name>) -> BTreeSet<Name> {
+        let mut by_apex: BTreeMap<Name, BTreeMap<_, _>> = BTreeMap::new();
+        let mut names = self.names.take_changes(!replaced_zones.is_empty());
+        if !replaced_zones.is_empty() {
+            // A hidden name may have been removed at the same time, and is then missing from the
+            // full list.
+            names.extend(self.hidden.iter().cloned());
+        }
+        for name in names {
+            let apex = self.current.apex_of(&name);
+            if let Some(apex) = apex.filter(|apex| self.zones.contains_key(*apex)) {
+                let claims = self.names.claims(&name);
+                by_apex
+                    .entry(apex.clone())
+                    .or_default()
+                    .insert(name, claims);
+            } else {
+                self.hidden.remove(&name);
+            }
+        }
+        let mut touched = BTreeSet::new();
+        for (apex, claims) in by_apex {
+            let Some(zone) = self.zones.get_mut(&apex) else {
+                continue;
+            };
+            let before = zone.merged.zone().digest();
+            let (merged, hidden) = zone.merged.with_claims(&claims);
+            zone.merged = merged;
+            if zone.merged.zone().digest() != before {
+                zone.has_changed = true;
+                touched.insert(apex.clone());
+            }
+            let hidden = BTreeSet::from_iter(hidden);
+            for (name, claims) in &claims {
+                match hidden.contains(name) {
+                    true => self
+                        .hidden
+                        .insert(name, claims, &zone.base, zone.origin.plugin),
+                    false => self.hidden.remove(name),
+                }
+            }
+        }
+        touched
+    }
+
+    /// Assigns signers to the replaced zones, or to all zones if the keys or their validity have
+    /// changed. Returns the apexes whose signer changed.
+    fn sync_signers(&mut self, replaced_zones: &BTreeSet<Name>, seconds: u32) -> Vec<Name> {
+        let mut touched = Vec::new();
+        let Some(signers) = &mut self.signers else {
+            return touched;
+        };
+        for apex in replaced_zones
+            .iter()
+            .filter(|apex| !self.zones.contains_key(*apex))
+        {
+            signers.clear_problem(apex);
+        }
+        let has_changed = signers.take_change();
+        let zones = self.zones.iter_mut();
+        for (apex, zone) in zones.filter(|(apex, _)| has_changed || replaced_zones.contains(*apex))
+        {
+            let signer = signers.signer_for(&zone.base, seconds);
+            if signer != zone.signer {
+                (zone.signer, zone.has_changed) = (signer, true);
+                touched.push(apex.clone());
+            }
+        }
+        touched
+    }
+
+    /// Assigns new serials to the changed zones, and returns their apexes.
+    fn assign_serials(&mut self, now: ClockReading) -> Vec<Name> {
+        let changed = self.zones.iter_mut().filter(|(_, zone)| zone.has_changed);
+        let numbered = changed.map(|(apex, zone)| {
+            zone.has_changed = false;
+            let serial = self
+                .serials
+                .next(&zone.draft(), now, self.versions.as_ref());
+            zone.merged = zone.merged.with_serial(serial);
+            let served = zone.served().clone();
+            zone.gauges.set(&served);
+            apex.clone()
+        });
+        numbered.collect()
+    }
+}
+
+impl AssembledZone {
+    /// Returns the zone to serve, rebuilding its NSEC chain if it is signed.
+    fn served(&mut self) -> &Zone {
+        let (plain, before) = (self.merged.zone(), self.chained.take());
+        match &self.signer {
+            Some(signer) => self
+                .chained
+                .insert(ChainedZone::new(plain, signer, before.as_ref()))
+                .zone(),
+            None => plain,
+        }
+    }
+
+    fn draft(&self) -> ZoneDraft<'_> {
+        ZoneDraft {
+            base: &self.base,
+            merged: self.merged.zone(),
+            signer: self.signer.as_deref(),
+            origin: self.origin,
+        }
+    }
+
+    /// Returns whether the zone keeps the serial of its origin, because it is unsigned and has no
+    /// local names.
+    fn has_own_serial(&self) -> bool {
+        self.origin.serial_source != SerialSource::Clock
+            && self.signer.is_none()
+            && self.merged.zone().digest() == self.base.digest()
+    }
+}
+
+/// The minimum time between two versions of a zone.
+const MIN_VERSION_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval at which a held-back version is reconsidered.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);

@@ -1,0 +1,93 @@
+//! Reports cluster members that have different contents of a zone.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use tokio::time::Instant;
+use tracing::warn;
+
+use crate::problems::subject;
+
+/// The members whose content of one zone differs from this server's, with the first and the last
+/// time that they announced it.
+#[derive(Debug, Default)]
+pub(super) struct DivergentMembers(BTreeMap<Arc<str>, (Instant, Instant)>);
+
+impl DivergentMembers {
+    /// Records that a member has announced a version of `zone`. `differs_in` is the zone's directive
+    /// if the contents differ, and `None` if they are equal or the zone is not served.
+    pub(super) fn update(
+        &mut self,
+        zone: &Name,
+        member: &Arc<str>,
+        differs_in: Option<&'static str>,
+        now: Instant,
+        reporter: &ProblemReporter,
+    ) {
+        let members = &mut self.0;
+        members.retain(|_, (_, last)| now < *last + DIVERGENCE_EXPIRY);
+        match differs_in {
+            Some(plugin)
+                if members.len() < MAX_DIVERGENT_MEMBERS || members.contains_key(member) =>
+            {
+                let (first, last) = members.entry(Arc::clone(member)).or_insert((now, now));
+                *last = now;
+                if *first + DIVERGENCE_GRACE_PERIOD <= now {
+                    let member = &**member;
+                    reporter.raise_with(zone_differs(zone, member, plugin), |problem| {
+                        let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                        warn!(%zone, member, problem, hint, "members have different contents of the zone");
+                    });
+                }
+            }
+            _ => {
+                if members.remove(member).is_some() {
+                    reporter.clear(ZONE_DIFFERS, &member_subject(zone, member));
+                }
+            }
+        }
+    }
+}
+
+/// Describes a member that has other records in a zone than this one.
+fn zone_differs(apex: &Name, member: &str, plugin: &'static str) -> Problem {
+    let title = format!(
+        "The zone {} has different contents here and on {member}.",
+        subject(apex)
+    );
+    Problem::new(ZONE_DIFFERS, member_subject(apex, member), title)
+        .with_detail("Clients and secondaries get different answers from the two members.")
+        .with_remedy(
+            "Compare the output of portolan records on both. They need the same zone files, \
+             hosts files and DNSSEC keys.",
+        )
+        .with_plugin(plugin)
+        .with_zone(apex)
+        .with_lifetime(VERSION_LIFETIME)
+}
+
+/// Returns the subject of the problem that a member has with a zone.
+fn member_subject(apex: &Name, member: &str) -> String {
+    format!("{} on {member}", subject(apex))
+}
+
+const ZONE_DIFFERS: ProblemKind = ProblemKind::warning("zone_differs");
+
+/// Members repeat their versions every second, so one that is silent for this long has left or no
+/// longer has the zone.
+const VERSION_LIFETIME: Duration = Duration::from_secs(30);
+
+/// The time that a member's zone content may differ, as it does while changes propagate, before a
+/// problem is raised.
+const DIVERGENCE_GRACE_PERIOD: Duration = Duration::from_mins(1);
+
+/// The time after which a member that has not repeated its version is forgotten.
+const DIVERGENCE_EXPIRY: Duration = Duration::from_mins(2);
+
+/// The maximum number of divergent members tracked per zone.
+const MAX_DIVERGENT_MEMBERS: usize = 256;

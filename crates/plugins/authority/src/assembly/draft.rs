@@ -1,0 +1,51 @@
+//! A zone version before it has a serial.
+
+use portolan_proto::Rtype;
+use portolan_zone::Zone;
+use portolan_zone::dnssec::Signer;
+
+use crate::directive_zones::SerialSource;
+
+/// A zone version that still needs a serial.
+pub(super) struct ZoneDraft<'z> {
+    /// The zone as its directive provides it.
+    pub(super) base: &'z Zone,
+    /// The zone with the local names merged in.
+    pub(super) merged: &'z Zone,
+    pub(super) signer: Option<&'z Signer>,
+    pub(super) origin: ZoneProvenance,
+}
+
+/// The directive that a zone comes from, and the inputs for choosing its serials.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct ZoneProvenance {
+    pub(super) serial_source: SerialSource,
+    pub(super) plugin: &'static str,
+    /// The serial in the zone file. It is lower than the zone's after an edit that did not raise
+    /// it.
+    pub(super) file_serial: Option<u32>,
+    /// Whether the block has a source of local names for the zone.
+    pub(super) takes_local_names: bool,
+}
+
+impl ZoneDraft<'_> {
+    pub(super) fn content(&self) -> u64 {
+        self.merged.digest() ^ self.signer.map_or(0, Signer::digest)
+    }
+
+    /// Returns whether the zone contains neither local names nor signatures made by this server.
+    pub(super) fn is_plain(&self) -> bool {
+        self.content() == self.base.digest()
+    }
+
+    /// Returns whether the zone was signed elsewhere, so that its serial cannot be changed.
+    pub(super) fn has_signed_serial(&self) -> bool {
+        self.base.rrset(self.base.apex(), Rtype::RRSIG).is_some()
+    }
+
+    /// Returns the serial that the origin would provide after a restart.
+    pub(super) fn written_serial(&self) -> u32 {
+        let of_zone = || self.base.soa().serial;
+        self.origin.file_serial.unwrap_or_else(of_zone)
+    }
+}

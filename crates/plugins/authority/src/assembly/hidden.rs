@@ -1,0 +1,77 @@
+//! Reports the local names that zones hide.
+
+use std::collections::BTreeSet;
+
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use portolan_proto::Rrset;
+use portolan_zone::StageClaims;
+use portolan_zone::Zone;
+use tracing::warn;
+
+use crate::problems::subject;
+
+/// The maximum number of hidden names that are reported.
+const MAX_REPORTED: usize = 1_000;
+
+/// The local names of one server block that its zones hide, each reported as a problem.
+#[derive(Default)]
+pub(super) struct HiddenNames {
+    names: BTreeSet<Name>,
+    reporter: ProblemReporter,
+}
+
+impl HiddenNames {
+    /// Returns the names that are reported.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Name> {
+        self.names.iter()
+    }
+
+    /// Reports a name whose `claims` have no effect on a zone of the directive `plugin`.
+    pub(super) fn insert(
+        &mut self,
+        name: &Name,
+        claims: &StageClaims,
+        zone: &Zone,
+        plugin: &'static str,
+    ) {
+        let has = |set: &Rrset| {
+            let own = zone.rrset(name, set.rtype());
+            let mut values = set.borrowed().rdata();
+            own.is_some_and(|own| values.all(|value| own.rdata().any(|it| it == value)))
+        };
+        // Nothing is lost if the zone has the same records.
+        if claims.before.iter().chain(&claims.after).flatten().all(has) {
+            return self.remove(name);
+        }
+        if self.names.len() < MAX_REPORTED && self.names.insert(name.clone()) {
+            let apex = zone.apex();
+            self.reporter
+                .raise_with(name_hidden(name, apex, plugin), |problem| {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    warn!(zone = %apex, %name, problem, hint, "name is hidden by the zone");
+                });
+        }
+    }
+
+    /// Clears the problem of a name, if it has one.
+    pub(super) fn remove(&mut self, name: &Name) {
+        if self.names.remove(name) {
+            self.reporter.clear(NAME_HIDDEN, &subject(name));
+        }
+    }
+}
+
+/// Describes a local name that a zone keeps from being answered.
+fn name_hidden(name: &Name, apex: &Name, plugin: &'static str) -> Problem {
+    let (name, zone) = (subject(name), subject(apex));
+    Problem::new(NAME_HIDDEN, &*name, format!("The local name {name} is hidden by the zone {zone}."))
+        .with_detail("The zone has its own records for the name, delegates it, or was signed elsewhere.")
+        .with_remedy("Choose another name, or change the zone. portolan explain shows which source has the name.")
+        .with_plugin(plugin)
+        .with_zone(&name)
+}
+
+const NAME_HIDDEN: ProblemKind = ProblemKind::notice("name_hidden");

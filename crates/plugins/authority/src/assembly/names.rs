@@ -1,0 +1,125 @@
+//! Reads a block's local names from the record table, for merging into its zones.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::ZoneRecords;
+use portolan_proto::Name;
+use portolan_proto::Rrset;
+use portolan_proto::Rtype;
+use portolan_server::LocalLayer;
+use portolan_table::RecordTable;
+use portolan_table::TableSnapshot;
+use portolan_zone::StageClaims;
+
+use crate::coverage::ZoneCoverage;
+use crate::zone::rebase;
+
+/// Tracks which of a block's local names have changed since they were last merged into its zones.
+pub(crate) struct LocalNameTracker {
+    table: Arc<RecordTable>,
+    /// The block's layers, in lookup order.
+    layers: Vec<LocalLayer>,
+    /// The zones that the layers serve.
+    zones: ZoneCoverage,
+    /// The alias zones, as pairs of the alias and the zone whose names it mirrors.
+    aliases: Vec<(Name, Name)>,
+    /// The Kubernetes sources, each with its non-address records as last merged.
+    gateways: Vec<(Arc<KubernetesHandle>, Arc<ZoneRecords>)>,
+    /// The table snapshot that was last merged.
+    snapshot: Option<Arc<TableSnapshot>>,
+}
+
+impl LocalNameTracker {
+    pub(crate) fn new(
+        table: Arc<RecordTable>,
+        layers: Vec<LocalLayer>,
+        aliases: Vec<(Name, Name)>,
+        gateways: &[Arc<KubernetesHandle>],
+    ) -> Self {
+        Self {
+            gateways: gateways
+                .iter()
+                .map(|it| (Arc::clone(it), Arc::default()))
+                .collect(),
+            table,
+            zones: layers.iter().flat_map(|layer| &layer.zones).collect(),
+            layers,
+            aliases,
+            snapshot: None,
+        }
+    }
+
+    /// Advances to the current table, and returns the names that changed since the last call, or
+    /// all names if `include_all` is set.
+    pub(crate) fn take_changes(&mut self, include_all: bool) -> BTreeSet<Name> {
+        let now = self.table.load_full();
+        let before = self.snapshot.replace(Arc::clone(&now));
+        let mut names = BTreeSet::new();
+        let mut note = |name: &[u8]| {
+            let Ok(name) = Name::from_wire(name) else {
+                return;
+            };
+            let aliases = self.aliases.iter();
+            names.extend(aliases.filter_map(|(alias, zone)| rebase(&name, zone, alias)));
+            names.insert(name);
+        };
+        now.changes_since(before.as_deref().filter(|_| !include_all), &mut note);
+        for (gateway, taken) in &mut self.gateways {
+            let before = std::mem::replace(taken, Arc::clone(&gateway.records().borrow()));
+            if include_all || !Arc::ptr_eq(&before, taken) {
+                for name in before.keys().chain(taken.keys()) {
+                    note(name.as_wire());
+                }
+            }
+        }
+        names
+    }
+
+    /// Returns whether a layer can have names in a zone, whether or not it has any now.
+    pub(crate) fn overlap(&self, apex: &Name) -> bool {
+        let is_reverse = apex.labels().last() == Some(&b"arpa"[..]);
+        self.zones.overlaps(apex) || is_reverse && self.layers.iter().any(|layer| layer.is_hosts)
+    }
+
+    /// Returns the RRsets that each layer provides for a name.
+    pub(crate) fn claims(&self, name: &Name) -> StageClaims {
+        let mut claims = StageClaims::default();
+        let Some(now) = &self.snapshot else {
+            return claims;
+        };
+        let aliases = self.aliases.iter();
+        let others = aliases.filter_map(|(alias, zone)| rebase(name, alias, zone));
+        for name in std::iter::once(name.clone()).chain(others) {
+            let entries = now.find(name.as_wire());
+            for layer in &self.layers {
+                let is_served = layer.zones.iter().any(|zone| name.is_within(zone));
+                let sets = entries.rrsets(layer.layer);
+                let sets = sets.filter(|set| {
+                    // CoreDNS answers reverse queries for `hosts` names regardless of the
+                    // directive's zones.
+                    is_served || layer.is_hosts && set.rtype() == Rtype::PTR
+                });
+                let sets: Vec<Rrset> = sets.map(|set| set.to_rrset()).collect();
+                match () {
+                    () if sets.is_empty() => {}
+                    () if layer.is_hosts || matches!(layer.plugin, "pool" | "k8s_gateway") => {
+                        claims.before.push(sets);
+                    }
+                    () => claims.after.push(sets),
+                }
+            }
+            for sets in self
+                .gateways
+                .iter()
+                .filter_map(|(_, taken)| taken.get(&name))
+            {
+                // Delegations are a part of the zone itself.
+                let sets = sets.iter().filter(|set| set.rtype() != Rtype::NS);
+                claims.before.push(sets.cloned().collect());
+            }
+        }
+        claims
+    }
+}

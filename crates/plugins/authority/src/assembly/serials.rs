@@ -1,0 +1,399 @@
+//! Assigns the serials of a block's zones. They survive a reload and are agreed among the members
+//! of a cluster.
+//!
+//! Nothing is stored across a restart. A transferred zone that contains more than its origin
+//! provides therefore takes its serial from the clock.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+
+use portolan_cluster::ZoneVersion;
+use portolan_cluster::ZoneVersionExchange;
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use portolan_zone::SerialState;
+use portolan_zone::SerialStripe;
+use portolan_zone::is_newer;
+use tokio::time::Instant;
+
+use super::divergence::DivergentMembers;
+use super::draft::ZoneDraft;
+use crate::clock::ClockReading;
+use crate::directive_zones::SerialSource;
+use crate::problems;
+use crate::transfer::secondaries::BlockSecondaries;
+
+/// Assigns the SOA serials for the zones of one server block.
+#[derive(Debug)]
+pub(crate) struct BlockSerials {
+    state: Arc<Mutex<BlockSerialState>>,
+    secondaries: BlockSecondaries,
+    reporter: ProblemReporter,
+}
+
+/// The serial state of one block that survives a reload.
+#[derive(Debug)]
+struct BlockSerialState {
+    /// The serial assigned to each zone, by apex.
+    assigned: BTreeMap<Name, ZoneSerial>,
+    /// The highest serial reported by a secondary for each zone, which the next version must
+    /// exceed.
+    secondary_serials: BTreeMap<Name, u32>,
+    /// The secondaries that have answered for a zone since the start.
+    answered: BTreeSet<(SocketAddr, Name)>,
+    started: ClockReading,
+}
+
+/// The serial state of all blocks, indexed by their keys and views.
+#[derive(Debug, Default)]
+pub(crate) struct SerialRegistry(Mutex<BTreeMap<String, Arc<Mutex<BlockSerialState>>>>);
+
+/// The serial state of one zone.
+#[derive(Debug)]
+struct ZoneSerial {
+    serials: SerialState,
+    /// The Unix time at which the serial last changed.
+    changed_at: u32,
+    mode: SerialMode,
+    /// Whether the next version should catch up with the clock even if the content is unchanged.
+    catches_up: bool,
+    divergent: DivergentMembers,
+}
+
+/// The method by which the serial of a zone's last version was chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SerialMode {
+    /// An unmodified secondary zone uses the serial of its primary, even if that decreases.
+    Primary,
+    /// The origin's serial, incremented when the content changes but that serial does not rise.
+    Counter,
+    Clock,
+}
+
+impl BlockSerials {
+    /// Returns the serial of a zone's next version, and announces it to the other cluster members,
+    /// if any.
+    pub(super) fn next(
+        &self,
+        zone: &ZoneDraft<'_>,
+        now: ClockReading,
+        versions: Option<&ZoneVersionExchange>,
+    ) -> u32 {
+        let (apex, origin_serial, content) =
+            (zone.base.apex(), zone.base.soa().serial, zone.content());
+        if zone.has_signed_serial() {
+            self.clear_problem(apex);
+            return origin_serial;
+        }
+        let mut state = self.lock();
+        let clock = self.clock_serial(zone, now, versions.is_some());
+        // A member's serial rises by up to 64 with each change. Following the clock at half speed
+        // leaves room for that below the serial with which the next start begins.
+        let uptime = now.instant.saturating_duration_since(state.started.instant);
+        let reserve = match versions.is_some() && self.secondaries.any_for(apex) {
+            true => u32::try_from(uptime.as_secs() / 2).unwrap_or_default(),
+            false => 0,
+        };
+        let minimum = clock.map(|clock| clock.wrapping_sub(reserve));
+        let before = state.assigned.get(apex).map(|entry| entry.serials.serial());
+        // With an equal serial, a secondary may have the names from before the restart.
+        let equal_is_ahead = before.is_none() && (clock.is_some() || !zone.is_plain());
+        let secondary_serial = state.secondary_serials.remove(apex);
+        let entry = state.assigned.entry(apex.clone()).or_insert_with(|| {
+            // To secondaries and members, a file's serial identifies the file's content alone. If
+            // there are none, the first version uses it regardless of what is merged in.
+            let is_shared = !self.secondaries.is_empty() || versions.is_some();
+            ZoneSerial::new(match minimum {
+                Some(minimum) => SerialState::new(minimum.wrapping_sub(1), !content),
+                None if is_shared => SerialState::new(origin_serial, zone.base.digest()),
+                None => SerialState::new(origin_serial, content),
+            })
+        });
+        if let Some(versions) = versions {
+            entry
+                .serials
+                .set_stripe(SerialStripe::from_id(versions.serial_series()));
+        }
+        let mut serial = entry.renumber(zone, minimum);
+        let is_ahead = |secondary_serial: &u32| {
+            is_newer(*secondary_serial, serial) || equal_is_ahead && *secondary_serial == serial
+        };
+        if let Some(secondary_serial) = secondary_serial
+            .filter(is_ahead)
+            .filter(|_| entry.mode != SerialMode::Primary)
+        {
+            serial = entry.serials.surpass(secondary_serial).unwrap_or(serial);
+        }
+        if before != Some(serial) {
+            entry.changed_at = now.seconds;
+        }
+        if let Some(versions) = versions {
+            let zone = apex.clone();
+            versions.announce(ZoneVersion {
+                zone,
+                serial,
+                content,
+            });
+        }
+        self.report_lead(zone, serial, clock);
+        serial
+    }
+
+    /// Returns the serial that queries see until the next version of a zone.
+    pub(super) fn provisional(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> u32 {
+        let (apex, origin_serial) = (zone.base.apex(), zone.base.soa().serial);
+        match self.lock().assigned.get(apex) {
+            _ if zone.has_signed_serial() => origin_serial,
+            Some(entry) => entry.serials.serial(),
+            None => self
+                .transferred_clock_serial(zone, now)
+                .unwrap_or(origin_serial),
+        }
+    }
+
+    /// Returns whether a version must wait for the next second, because the current second's serial
+    /// may already be in use. That includes the second of the start, in which the previous process
+    /// may have ended.
+    pub(super) fn must_wait(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> bool {
+        let state = self.lock();
+        let entry = state.assigned.get(zone.base.apex());
+        let is_used = match entry {
+            Some(entry) if entry.serials.content() == zone.content() => false,
+            Some(entry) => entry.changed_at == now.seconds,
+            None => state.started.seconds == now.seconds,
+        };
+        is_used && self.transferred_clock_serial(zone, now).is_some()
+    }
+
+    /// Makes the next version of a zone catch up with the clock, if the zone has secondaries that
+    /// cannot be queried. Returns whether it will.
+    pub(super) fn catch_up(&self, apex: &Name) -> bool {
+        self.lock().assigned.get_mut(apex).is_some_and(|entry| {
+            entry.catches_up =
+                entry.mode == SerialMode::Clock && self.secondaries.any_unlisted_for(apex);
+            entry.catches_up
+        })
+    }
+
+    /// Returns whether this process has not assigned any serial for the block yet.
+    pub(super) fn is_unused(&self) -> bool {
+        self.lock().assigned.is_empty()
+    }
+
+    /// Returns the time at which the block was first served.
+    pub(super) fn started(&self) -> Instant {
+        self.lock().started.instant
+    }
+
+    /// Returns whether a secondary has answered for a zone since the start.
+    pub(super) fn has_answered(&self, server: SocketAddr, apex: &Name) -> bool {
+        self.lock().answered.contains(&(server, apex.clone()))
+    }
+
+    /// Records a secondary's answer, and returns whether its serial is ahead of the last version.
+    pub(super) fn secondary_answered(
+        &self,
+        server: SocketAddr,
+        apex: &Name,
+        serial: Option<u32>,
+    ) -> bool {
+        let mut state = self.lock();
+        state.answered.insert((server, apex.clone()));
+        let own = state.assigned.get(apex).map(|entry| entry.serials.serial());
+        let Some(serial) = serial.filter(|it| own.is_none_or(|own| is_newer(*it, own))) else {
+            return false;
+        };
+        let highest = state
+            .secondary_serials
+            .entry(apex.clone())
+            .or_insert(serial);
+        if is_newer(serial, *highest) {
+            *highest = serial;
+        }
+        own.is_some()
+    }
+
+    /// Clears the problem of a zone's serial.
+    pub(super) fn clear_problem(&self, apex: &Name) {
+        self.reporter.clear(SERIAL_AHEAD, &problems::subject(apex));
+    }
+
+    /// Handles a version announced by another member, and returns whether the zone gets a new
+    /// serial as a result. `plugin` is the zone's directive, or `None` if it is not served.
+    pub(super) fn on_member_version(
+        &self,
+        member: &Arc<str>,
+        version: &ZoneVersion,
+        plugin: Option<&'static str>,
+        now: Instant,
+    ) -> bool {
+        let mut state = self.lock();
+        let Some(ZoneSerial {
+            serials,
+            divergent,
+            mode,
+            ..
+        }) = state.assigned.get_mut(&version.zone)
+        else {
+            return false;
+        };
+        let differs_in = plugin.filter(|_| version.content != serials.content());
+        divergent.update(&version.zone, member, differs_in, now, &self.reporter);
+        *mode != SerialMode::Primary
+            && serials
+                .on_peer_version(version.serial, version.content)
+                .is_some()
+    }
+
+    /// Returns the serial that the clock gives a zone now, if the zone follows the clock.
+    fn clock_serial(
+        &self,
+        zone: &ZoneDraft<'_>,
+        now: ClockReading,
+        is_clustered: bool,
+    ) -> Option<u32> {
+        let has_local_names = match zone.origin.serial_source {
+            SerialSource::Clock => return Some(now.seconds),
+            // Having no local names now says nothing about the time before the restart.
+            SerialSource::Origin => zone.origin.takes_local_names || !zone.is_plain(),
+            // A secondary zone keeps the serial of its primary for as long as it can.
+            SerialSource::Primary => !zone.is_plain(),
+        };
+        let is_signed = zone.signer.is_some() && (is_clustered || !self.secondaries.is_empty());
+        let follows = is_signed || has_local_names && self.secondaries.any_for(zone.base.apex());
+        // The Unix time itself is lower than a serial of the form YYYYMMDDnn.
+        follows.then(|| {
+            zone.written_serial()
+                .wrapping_add(now.seconds.saturating_sub(EPOCH))
+        })
+    }
+
+    fn transferred_clock_serial(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> Option<u32> {
+        self.clock_serial(zone, now, false)
+            .filter(|_| !zone.has_signed_serial() && self.secondaries.any_for(zone.base.apex()))
+    }
+
+    /// Reports a serial that a restart would lower, unnoticed by secondaries that cannot be queried.
+    fn report_lead(&self, zone: &ZoneDraft<'_>, serial: u32, clock: Option<u32>) {
+        let apex = zone.base.apex();
+        let safe = clock.map_or_else(|| zone.written_serial(), |it| it.wrapping_add(MAX_LEAD));
+        let is_ahead = zone.origin.serial_source != SerialSource::Clock && is_newer(serial, safe);
+        if is_ahead && self.secondaries.any_unlisted_for(apex) {
+            self.reporter.raise(serial_ahead(zone, serial));
+        } else {
+            self.clear_problem(apex);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BlockSerialState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl SerialRegistry {
+    /// Returns the serials of the block identified by `keys`, creating its state on first use.
+    pub(crate) fn for_block(
+        &self,
+        keys: String,
+        secondaries: BlockSecondaries,
+        now: ClockReading,
+    ) -> BlockSerials {
+        let mut blocks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = blocks.entry(keys).or_insert_with(|| {
+            Arc::new(Mutex::new(BlockSerialState {
+                assigned: BTreeMap::new(),
+                secondary_serials: BTreeMap::new(),
+                answered: BTreeSet::new(),
+                started: now,
+            }))
+        });
+        BlockSerials {
+            state: Arc::clone(state),
+            secondaries,
+            reporter: ProblemReporter::new(),
+        }
+    }
+}
+
+impl ZoneSerial {
+    fn new(serials: SerialState) -> Self {
+        Self {
+            serials,
+            changed_at: 0,
+            mode: SerialMode::Primary,
+            catches_up: false,
+            divergent: DivergentMembers::default(),
+        }
+    }
+
+    /// Assigns and returns the serial for the zone's current content. `clock` is the minimum serial
+    /// if the zone follows the clock.
+    fn renumber(&mut self, zone: &ZoneDraft<'_>, clock: Option<u32>) -> u32 {
+        let (origin_serial, content) = (zone.base.soa().serial, zone.content());
+        let is_plain_secondary =
+            zone.origin.serial_source == SerialSource::Primary && zone.is_plain();
+        match clock {
+            Some(clock) => {
+                self.serials.change(content, clock);
+                if std::mem::take(&mut self.catches_up) {
+                    self.serials.surpass(clock.wrapping_sub(1));
+                }
+            }
+            None if is_plain_secondary && self.mode == SerialMode::Primary => {
+                self.serials = SerialState::new(origin_serial, content);
+            }
+            None if zone.is_plain() => {
+                self.serials.adopt(content, origin_serial);
+            }
+            None => {
+                self.serials.change(content, origin_serial);
+            }
+        }
+        let serial = self.serials.serial();
+        self.mode = match clock {
+            Some(_) => SerialMode::Clock,
+            None if is_plain_secondary && serial == origin_serial => SerialMode::Primary,
+            None => SerialMode::Counter,
+        };
+        serial
+    }
+}
+
+fn serial_ahead(zone: &ZoneDraft<'_>, serial: u32) -> Problem {
+    let (apex, written) = (zone.base.apex(), zone.written_serial());
+    let location = match zone.origin.serial_source {
+        SerialSource::Primary => "on the primary",
+        SerialSource::Origin | SerialSource::Clock => "in the zone file",
+    };
+    let subject = problems::subject(apex);
+    let title = format!("A restart would lower the serial of the zone {subject}.");
+    Problem::new(SERIAL_AHEAD, subject, title)
+        .with_detail(format!(
+            "The zone is served with the serial {serial}, but has {written} {location}. After a \
+             restart, a secondary would ignore changes unless 'transfer' lists its address after \
+             'to'."
+        ))
+        .with_remedy(format!(
+            "Set the serial {location} above the one that is served, and raise it with every change."
+        ))
+        .with_plugin(zone.origin.plugin)
+        .with_zone(apex)
+}
+
+const SERIAL_AHEAD: ProblemKind = ProblemKind::warning("serial_ahead");
+
+/// 2026-01-01: the seconds since then are added to the serial of a zone that follows the clock.
+const EPOCH: u32 = 1_767_225_600;
+
+/// The number of seconds by which a serial may be ahead of the clock before a problem is raised.
+const MAX_LEAD: u32 = 86_400;
+
+#[cfg(test)]
+mod tests;

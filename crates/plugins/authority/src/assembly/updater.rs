@@ -1,0 +1,223 @@
+//! Keeps the zones of a block up to date as their sources, keys and cluster peers change.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
+use std::time::Duration;
+
+use portolan_cluster::ZoneVersion;
+use portolan_table::writer::BuilderHandle;
+use portolan_table::writer::TableObserver;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+use super::ZoneAssembler;
+use super::ZoneUpdateResult;
+use crate::clock::ClockReading;
+use crate::clock::now;
+use crate::coverage::ZoneCoverage;
+use crate::dnssec::signing::SignerFactory;
+use crate::transfer::secondaries::query_serials;
+
+/// Drives a block's zone assembler from all of its change sources.
+struct ZoneUpdater {
+    /// The assembler. Updates are serialized, so that the last one has seen all changes.
+    assembler: Mutex<ZoneAssembler>,
+    /// The time at which the next version is due.
+    due: watch::Sender<Option<Instant>>,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+}
+
+/// Serves the assembler's zones, and keeps them updated until `stop` is cancelled.
+pub(crate) async fn serve(
+    mut assembler: ZoneAssembler,
+    secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>,
+    builder: &BuilderHandle,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) {
+    if !secondaries.is_empty() {
+        assembler.begin_secondary_wait();
+    }
+    let (changes, versions) = (assembler.changes(), assembler.versions().cloned());
+    let key_changes = assembler.signers().map(SignerFactory::changes);
+    let (due, mut is_due) = watch::channel(None);
+    let updater = Arc::new(ZoneUpdater {
+        assembler: Mutex::new(assembler),
+        due,
+        tasks: tasks.clone(),
+        stop: stop.clone(),
+    });
+    let weak: Weak<ZoneUpdater> = Arc::downgrade(&updater);
+    builder.add_observer(weak).await;
+    for changes in changes {
+        updater.update_on_change(changes);
+    }
+    if let Some(changes) = key_changes {
+        updater.update_on_change(changes);
+    }
+    if let Some(versions) = versions {
+        let (mut announcements, updater) = (versions.subscribe(), Arc::clone(&updater));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+            loop {
+                match announcements.recv().await {
+                    Ok((member, version)) => updater.on_member_version(&member, &version),
+                    // Members announce their versions repeatedly, so missed ones arrive again.
+                    Err(RecvError::Lagged(_)) => {}
+                    Err(RecvError::Closed) => return,
+                }
+            }
+        }));
+    }
+    updater.on_table_change();
+    updater.query_secondaries(secondaries);
+    let catch_up = Arc::clone(&updater).catch_up();
+    tasks.spawn(stop.clone().run_until_cancelled_owned(catch_up));
+    tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        loop {
+            let due = *is_due.borrow_and_update();
+            match due {
+                Some(due) => {
+                    tokio::time::sleep_until(due).await;
+                    updater.on_table_change();
+                }
+                // This cannot fail, because the task also owns the sender.
+                None => drop(is_due.changed().await),
+            }
+        }
+    }));
+}
+
+impl ZoneUpdater {
+    /// Spawns a task that updates the zones whenever `changes` signals.
+    fn update_on_change<T: Send + Sync + 'static>(
+        self: &Arc<Self>,
+        mut changes: watch::Receiver<T>,
+    ) {
+        let updater = Arc::clone(self);
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
+                while changes.changed().await.is_ok() {
+                    updater.on_table_change();
+                }
+            }));
+    }
+
+    /// Starts to query the secondaries for their serials.
+    fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>) {
+        if secondaries.is_empty() {
+            return;
+        }
+        let first_round = TaskTracker::new();
+        for (within, server) in secondaries {
+            let query = Arc::clone(self).query_secondary(within, server, first_round.token());
+            self.tasks
+                .spawn(self.stop.clone().run_until_cancelled_owned(query));
+        }
+        first_round.close();
+        let updater = Arc::clone(self);
+        self.tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(async move {
+                // A later answer leads to another version.
+                drop(tokio::time::timeout(FIRST_QUERY_WAIT, first_round.wait()).await);
+                updater.lock().end_secondary_wait();
+                updater.on_table_change();
+            }));
+    }
+
+    /// Queries a secondary until it has answered once for each zone, including those that appear
+    /// later.
+    async fn query_secondary(
+        self: Arc<Self>,
+        within: Arc<ZoneCoverage>,
+        server: SocketAddr,
+        first_round: TaskTrackerToken,
+    ) {
+        let mut published = self.lock().published();
+        let (mut first_round, mut pause) = (Some(first_round), INITIAL_RETRY_DELAY);
+        loop {
+            let zones = self.lock().unanswered(&within, server);
+            let answered = |apex, serial| {
+                let matters = self.lock().secondary_answered(server, &apex, serial);
+                if matters {
+                    self.on_table_change();
+                }
+            };
+            let is_complete = query_serials(server, zones, answered).await;
+            drop(first_round.take());
+            if !is_complete {
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(MAX_RETRY_DELAY);
+            } else if published.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Renumbers unchanged zones at growing intervals. A secondary that cannot be queried may be
+    /// ahead of the clock, and would otherwise stay stale until a change after the clock passed it.
+    async fn catch_up(self: Arc<Self>) {
+        let (started, configured) = (self.lock().started(), now());
+        let times = (0..CATCH_UP_ROUNDS).map(|round| started + Duration::from_mins(1 << round));
+        for time in times.filter(|time| *time > configured) {
+            tokio::time::sleep_until(time).await;
+            self.lock().catch_up();
+            self.on_table_change();
+        }
+    }
+
+    /// Handles a zone version announced by another cluster member.
+    fn on_member_version(&self, member: &Arc<str>, version: &ZoneVersion) {
+        let mut assembler = self.lock();
+        assembler.on_member_version(member, version, now());
+        drop(assembler);
+        self.on_table_change();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ZoneAssembler> {
+        self.assembler
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl TableObserver for ZoneUpdater {
+    fn on_table_change(&self) {
+        let mut assembler = self.lock();
+        let ZoneUpdateResult { due, replaced } = assembler.update(ClockReading::now());
+        self.due.send_replace(due);
+        drop(assembler);
+        if !replaced.is_empty() {
+            // Freeing a large zone is slow, so do it here and not in the last query that uses it.
+            let free = async move {
+                tokio::time::sleep(FREE_DELAY).await;
+                drop(replaced);
+            };
+            let free = self.stop.clone().run_until_cancelled_owned(free);
+            self.tasks.spawn(free);
+        }
+    }
+}
+
+/// The time that the first version waits for the serials of the secondaries.
+const FIRST_QUERY_WAIT: Duration = Duration::from_secs(1);
+
+/// The initial delay before a secondary is queried again. It doubles up to [`MAX_RETRY_DELAY`].
+const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+const MAX_RETRY_DELAY: Duration = Duration::from_mins(1);
+
+/// The number of times that serials catch up with the clock: a minute after the start, and then
+/// whenever the uptime has doubled. The last time is after 11 days.
+const CATCH_UP_ROUNDS: u32 = 15;
+
+/// The delay before replaced zones are freed, by which time no query uses them.
+const FREE_DELAY: Duration = Duration::from_secs(1);

@@ -1,0 +1,51 @@
+//! The form in which every directive provides its zones to the assembler.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use portolan_corefile::fallthrough;
+use portolan_proto::Name;
+use portolan_server::Fallthrough;
+use portolan_zone::ZoneMap;
+use tokio::sync::watch;
+
+/// The zones that one directive provides.
+pub(crate) struct DirectiveZones {
+    /// The name of the directive.
+    pub(crate) plugin: &'static str,
+    /// The current state of the zones.
+    pub(crate) zones: watch::Receiver<ZoneMap>,
+    /// The source of the zones' serials.
+    pub(crate) serial_source: SerialSource,
+    /// For each apex, the nonexistent names that fall through to the next stage.
+    pub(crate) fallthrough: Vec<(Name, Fallthrough)>,
+    /// Keeps the task that loads the zones alive.
+    pub(crate) _origin: Arc<dyn Any + Send + Sync>,
+}
+
+/// The source of a zone's SOA serials.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum SerialSource {
+    /// The serials of the zone's origin, such as its file, as long as they increase.
+    #[default]
+    Origin,
+    /// The clock, in seconds of Unix time.
+    Clock,
+    /// The primary server's serials, unchanged, because it tracks which versions its secondaries
+    /// have.
+    Primary,
+}
+
+/// Pairs each zone of a directive with the directive's `fallthrough` property.
+pub(crate) fn fallthrough_by_zone(
+    zones: &[Name],
+    property: Option<&fallthrough::Fallthrough>,
+) -> Vec<(Name, Fallthrough)> {
+    let names = property.map_or(Fallthrough::Never, |it| {
+        Fallthrough::Within(it.zones.clone())
+    });
+    zones
+        .iter()
+        .map(|zone| (zone.clone(), names.clone()))
+        .collect()
+}

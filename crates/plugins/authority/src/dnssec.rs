@@ -1,0 +1,20 @@
+//! The `dnssec` directive: loads keys and signs a block's zones. The cryptography is in
+//! `portolan_zone::dnssec`.
+
+mod check;
+mod clock;
+mod keys;
+pub(crate) mod presigned;
+mod problems;
+mod setup;
+pub(crate) mod signing;
+
+pub use self::check::check;
+pub use self::clock::now;
+pub use self::keys::KeyError;
+pub use self::keys::KeyFiles;
+pub use self::setup::Dnssec;
+pub use self::setup::DnssecKey;
+pub use self::setup::FORM;
+pub use self::setup::note;
+pub use self::setup::setup;

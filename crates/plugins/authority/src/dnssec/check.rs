@@ -1,0 +1,69 @@
+//! The DNSSEC checks of `portolan check`.
+
+use std::sync::Arc;
+
+use portolan_corefile::position::Located;
+use portolan_files::zones::ZoneFileFinding;
+use portolan_zone::Zone;
+use portolan_zone::disk;
+use portolan_zone::dnssec::entry_keys;
+
+use super::clock::now;
+use super::keys::KeyError;
+use super::keys::KeyFiles;
+use super::keys::error_at;
+use super::presigned::PRESIGNED;
+use super::setup::Dnssec;
+use crate::file::ZoneFile;
+
+/// Reads a block's keys and the zone files that they sign, and returns the errors and warnings
+/// found.
+pub fn check(
+    dnssec: Option<&Located<Dnssec>>,
+    files: &[Located<ZoneFile>],
+) -> Vec<ZoneFileFinding> {
+    let Some(dnssec) = dnssec else {
+        return Vec::new();
+    };
+    let (mut keys, mut warnings, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    for source in &dnssec.keys {
+        match KeyFiles::read(source, dnssec) {
+            Ok(files) => {
+                keys.push(Arc::clone(&files.key));
+                warnings.extend(files.world_readable_path().map(|path| {
+                    format!(
+                        "{} can be read by all users: run 'chmod 600' on it",
+                        path.display()
+                    )
+                }));
+            }
+            Err(KeyError::Unreadable(_, message)) => warnings.push(message),
+            Err(KeyError::Invalid(error)) => errors.push(error),
+        }
+    }
+    for zone in keys.iter().map(|key| key.owner()) {
+        if entry_keys(zone, &keys, now()).is_empty() {
+            warnings.push(format!(
+                "no key of {zone} is active: run 'dnssec-settime -A now -I none -D none' on one \
+                 of the keys"
+            ));
+        }
+    }
+    for file in files {
+        for apex in file.zones.iter().filter(|apex| dnssec.covers(apex)) {
+            // Other errors in the file are reported by its own directive.
+            let source = disk::open(&file.path).ok();
+            let loaded =
+                source.and_then(|source| Zone::read(apex, source, &mut disk::include).ok());
+            if loaded.is_some_and(|loaded| loaded.zone.is_presigned()) {
+                errors.push(error_at(dnssec, format!("the zone {apex} {PRESIGNED}")));
+            }
+        }
+    }
+    let warnings = warnings.into_iter().map(ZoneFileFinding::Unreadable);
+    errors
+        .into_iter()
+        .map(ZoneFileFinding::Error)
+        .chain(warnings)
+        .collect()
+}

@@ -1,0 +1,178 @@
+//! Loads DNSSEC keys from disk. All functions here block.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use portolan_corefile::position::Located;
+use portolan_proto::Name;
+use portolan_zone::ParseError;
+use portolan_zone::ParseErrorKind;
+use portolan_zone::disk;
+use portolan_zone::dnssec::ZoneKey;
+use tracing::info;
+use tracing::warn;
+
+use super::setup::Dnssec;
+use super::setup::DnssecKey;
+
+/// A DNSSEC key and the state of the files that it was read from.
+#[derive(Clone, Debug)]
+pub struct KeyFiles {
+    /// The key as last loaded successfully.
+    pub key: Arc<ZoneKey>,
+    /// The error from the last reload, if it failed and `key` still comes from an earlier version
+    /// of the files.
+    pub(crate) error: Option<String>,
+    /// The key's entry in the configuration.
+    source: Located<DnssecKey>,
+    /// The metadata of the public and the private file at the last check.
+    stamps: [Option<FileStamp>; 2],
+}
+
+/// The metadata used to detect a changed file: inode, size, and ctime in seconds and nanoseconds.
+type FileStamp = (u64, u64, i64, i64);
+
+/// An error from loading a DNSSEC key.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    /// A file cannot be read.
+    #[error("{1}")]
+    Unreadable(ErrorKind, String),
+    /// The contents of a key file are invalid or do not fit the zone.
+    #[error(transparent)]
+    Invalid(#[from] ParseError),
+}
+
+impl KeyFiles {
+    /// Loads the keys of a directive. A key in `before` is kept if the process may no longer read
+    /// its files, as happens after dropping root privileges.
+    pub(crate) fn load(dnssec: &Dnssec, before: &[Self]) -> anyhow::Result<Vec<Self>> {
+        let mut all = Vec::new();
+        for source in &dnssec.keys {
+            let known = before.iter().find(|it| it.source == *source);
+            let files = match (Self::read(source, dnssec), known) {
+                (
+                    Err(error @ KeyError::Unreadable(ErrorKind::PermissionDenied, _)),
+                    Some(known),
+                ) => {
+                    // This only matters if the files have changed, which `refresh` detects.
+                    warn!(%error, "key not loaded, keeping the last");
+                    known.clone()
+                }
+                (read, _) => read?,
+            };
+            all.push(files);
+        }
+        Ok(all)
+    }
+
+    /// Reads one key of a directive.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a file is unreadable or invalid, or if the key belongs to an unrelated zone.
+    pub fn read(source: &Located<DnssecKey>, dnssec: &Dnssec) -> Result<Self, KeyError> {
+        let stamps = stamps(source);
+        let open = |path: PathBuf| {
+            disk::open(&path).map_err(|error| {
+                let remedy = match error.kind() {
+                    ErrorKind::PermissionDenied => {
+                        "make it readable for the user that the server runs as"
+                    }
+                    _ if source.pem_algorithm.is_some() => {
+                        "correct the path, or mount the file there"
+                    }
+                    _ => "name the key as dnssec-keygen printed it, with its directory",
+                };
+                let (position, path) = (&source.position, path.display());
+                KeyError::Unreadable(
+                    error.kind(),
+                    format!("{position}: cannot read {path}: {error}: {remedy}"),
+                )
+            })
+        };
+        let [public, private] = paths(source);
+        let key = Arc::new(match source.pem_algorithm {
+            Some(algorithm) => {
+                let owner = dnssec.zones.first().cloned().unwrap_or_else(Name::root);
+                ZoneKey::read_pem(owner, algorithm, open(private)?)?
+            }
+            None => ZoneKey::read(open(public)?, open(private)?)?,
+        });
+        let owner = key.owner();
+        if !dnssec.covers(owner) && !dnssec.zones.iter().any(|zone| zone.is_within(owner)) {
+            let message = format!(
+                "this is a key of {owner}, which is not signed here: generate a key for this zone"
+            );
+            return Err(error_at(source, message).into());
+        }
+        Ok(Self {
+            key,
+            error: None,
+            source: source.clone(),
+            stamps,
+        })
+    }
+
+    /// Reloads the key if its files have changed, and returns whether a new key was loaded.
+    pub(crate) fn refresh(&mut self, dnssec: &Dnssec) -> bool {
+        let now = stamps(&self.source);
+        if std::mem::replace(&mut self.stamps, now) == now {
+            return false;
+        }
+        match Self::read(&self.source, dnssec) {
+            Ok(read) => {
+                info!(key = ?read.key, "key loaded");
+                *self = read;
+                true
+            }
+            Err(error) => {
+                self.error = Some(error.to_string());
+                false
+            }
+        }
+    }
+
+    /// Returns the path of the key's files without their extensions.
+    pub(crate) fn stem(&self) -> &Path {
+        &self.source.path
+    }
+
+    /// Returns the path of the private file if it is world-readable.
+    pub(crate) fn world_readable_path(&self) -> Option<PathBuf> {
+        let [_, private] = paths(&self.source);
+        (fs::metadata(&private).ok()?.mode() & READ_BY_OTHERS != 0).then_some(private)
+    }
+}
+
+/// Creates a key error that points to a position in the configuration.
+pub(super) fn error_at<T>(written: &Located<T>, message: String) -> ParseError {
+    let position = &written.position;
+    ParseError {
+        file: Arc::clone(&position.file),
+        position: Some((position.line, position.column as usize)),
+        kind: ParseErrorKind::BadKey(message),
+    }
+}
+
+/// Returns the paths of the public and the private file. A PEM file serves as both.
+fn paths(key: &DnssecKey) -> [PathBuf; 2] {
+    ["key", "private"].map(|extension| match key.pem_algorithm {
+        Some(_) => key.path.clone(),
+        None => key.path.with_added_extension(extension),
+    })
+}
+
+/// Returns the current metadata of both files, with `None` for one that cannot be accessed.
+fn stamps(key: &DnssecKey) -> [Option<FileStamp>; 2] {
+    paths(key).map(|path| {
+        let file = fs::metadata(path).ok()?;
+        Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
+    })
+}
+
+const READ_BY_OTHERS: u32 = 0o004;

@@ -1,0 +1,134 @@
+//! Problem reports for DNSSEC keys and signatures.
+
+use std::time::Duration;
+use std::time::UNIX_EPOCH;
+
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_zone::MAX_NSEC3_ITERATIONS;
+use portolan_zone::Nsec3Error;
+use portolan_zone::dnssec::InactiveKey;
+use portolan_zone::dnssec::SignError;
+
+use crate::problems::subject;
+
+pub(super) const CANNOT_SIGN: ProblemKind = ProblemKind::critical("cannot_sign");
+pub(super) const SIGNATURES_EXPIRED: ProblemKind = ProblemKind::critical("signatures_expired");
+pub(super) const BAD_DNSSEC_KEY: ProblemKind = ProblemKind::warning("bad_dnssec_key");
+pub(super) const BAD_NSEC3: ProblemKind = ProblemKind::warning("bad_nsec3");
+pub(super) const DNSSEC_KEY_EXPOSED: ProblemKind = ProblemKind::info("dnssec_key_exposed");
+
+/// Describes a zone for which no signatures can be made.
+pub(super) fn cannot_sign(apex: &Name, error: SignError, key: Option<&InactiveKey>) -> Problem {
+    let remedy = match (error, key) {
+        (SignError::NoActiveKey, Some(key)) => key.remedy.as_str(),
+        (SignError::NoActiveKey, None) => "Add a key for the zone.",
+        (SignError::Clock, _) => "Set the clock of this host.",
+        (SignError::Random, _) => "Allow the server to use the getrandom system call.",
+    };
+    let cause = key.map_or_else(String::new, |key| format!("; {}", key.cause));
+    unsigned(apex)
+        .with_detail(format!(
+            "Resolvers that request signatures get SERVFAIL, because {error}{cause}."
+        ))
+        .with_remedy(remedy)
+}
+
+/// Describes a zone that was signed elsewhere, and whose signatures of `rtype` expired at `time`.
+pub(super) fn signatures_expired(
+    apex: &Name,
+    rtype: Rtype,
+    time: u32,
+    plugin: &'static str,
+) -> Problem {
+    let zone = subject(apex);
+    let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.into()));
+    let action = sign_again(plugin);
+    let title = format!("The signatures of the zone {zone} have expired.");
+    Problem::new(SIGNATURES_EXPIRED, zone, title)
+        .with_detail(format!(
+            "By this host's clock, the last signature of its {rtype} RRset expired at {time}. \
+             Resolvers that validate the zone answer SERVFAIL."
+        ))
+        .with_remedy(format!(
+            "{action} If that time has not come yet, set the clock of this host instead."
+        ))
+        .with_plugin(plugin)
+        .with_zone(apex)
+}
+
+/// Describes a zone that was signed elsewhere, and whose NSEC3 records prove nothing.
+pub(super) fn bad_nsec3(apex: &Name, error: Nsec3Error, plugin: &'static str) -> Problem {
+    let zone = subject(apex);
+    let detail = match error {
+        Nsec3Error::NoChain => "Its NSEC3 records are missing or do not match its NSEC3PARAM \
+                                record. Resolvers that validate the zone answer SERVFAIL for \
+                                missing names and wildcards."
+            .to_owned(),
+        Nsec3Error::TooManyIterations(count) => format!(
+            "Its NSEC3 records use {count} iterations, and the limit is {MAX_NSEC3_ITERATIONS}. \
+             Resolvers treat the zone's negative answers and wildcards as insecure, or answer \
+             SERVFAIL."
+        ),
+    };
+    let title = format!("The denials of the zone {zone} cannot be validated.");
+    Problem::new(BAD_NSEC3, zone, title)
+        .with_detail(detail)
+        .with_remedy(format!(
+            "{} Use NSEC3 with 0 iterations (RFC 9276), or NSEC.",
+            sign_again(plugin)
+        ))
+        .with_plugin(plugin)
+        .with_zone(apex)
+}
+
+fn sign_again(plugin: &str) -> &'static str {
+    match plugin {
+        "secondary" => "Sign the zone again on its primary, with a higher serial.",
+        _ => "Sign the zone again, and replace its file.",
+    }
+}
+
+/// Describes a zone that is to be signed here, but already has signatures.
+pub(super) fn presigned(apex: &Name) -> Problem {
+    unsigned(apex)
+        .with_detail("The zone already has signatures, and is served with those.")
+        .with_remedy("Serve the unsigned zone, or leave it out of the zones of 'dnssec'.")
+}
+
+/// Describes key files that cannot be used. `error` includes the location and the remedy.
+pub(super) fn bad_key(stem: &str, error: &str) -> Problem {
+    Problem::new(
+        BAD_DNSSEC_KEY,
+        stem,
+        format!("The key {stem} cannot be loaded."),
+    )
+    .with_detail("The server keeps using the key and its timing metadata as they were last loaded.")
+    .with_remedy(format!("Fix its files: {error}."))
+    .with_plugin("dnssec")
+}
+
+/// Describes a private key with too wide permissions.
+pub(super) fn exposed_key(path: &str) -> Problem {
+    Problem::new(
+        DNSSEC_KEY_EXPOSED,
+        path,
+        format!("All users can read the private key {path}."),
+    )
+    .with_detail("Anyone who reads it can forge answers for the zone.")
+    .with_remedy("Give the file to the user that the server runs as, and run chmod o-r on it.")
+    .with_plugin("dnssec")
+}
+
+fn unsigned(apex: &Name) -> Problem {
+    let zone = subject(apex);
+    Problem::new(
+        CANNOT_SIGN,
+        &*zone,
+        format!("The zone {zone} cannot be signed."),
+    )
+    .with_plugin("dnssec")
+    .with_zone(apex)
+}

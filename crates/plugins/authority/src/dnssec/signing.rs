@@ -1,0 +1,319 @@
+//! Provides the signers for a block's zones, and updates them as time passes and keys change.
+
+mod metrics;
+mod signers;
+mod versions;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use portolan_corefile::position::Located;
+use portolan_problems::ProblemReporter;
+use portolan_server::LocalLayer;
+use portolan_server::ServedZones;
+use portolan_server::SigningQueue;
+use portolan_server::ZoneSigning;
+use portolan_zone::ZoneMap;
+use portolan_zone::dnssec::RENEWAL_PERIOD;
+use portolan_zone::dnssec::SignatureCache;
+use portolan_zone::dnssec::SigningPolicy;
+use portolan_zone::dnssec::ZoneKey;
+use prometheus::Registry;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::warn;
+
+use self::metrics::CacheEntriesGauge;
+use self::metrics::SigningMetrics;
+pub(crate) use self::signers::SignerFactory;
+use self::versions::SignedVersions;
+use super::clock::earliest_plausible;
+use super::clock::now;
+use super::keys::KeyFiles;
+use super::problems;
+use super::setup::Dnssec;
+use crate::transfer::Transfer;
+
+/// The signing thread, metrics and per-block state that `dnssec` directives share across reloads.
+pub(crate) struct SigningServices {
+    /// The queue of the signing thread, which is started on first use.
+    queue: Mutex<Option<SigningQueue>>,
+    /// The state of each block that survives a reload.
+    retained: Mutex<BTreeMap<String, Weak<RetainedSigning>>>,
+    families: SigningMetrics,
+    /// The earliest plausible time, in Unix seconds.
+    earliest: u32,
+}
+
+/// The keys, signatures and signed versions of a block, which survive a reload.
+struct RetainedSigning {
+    /// The keys as last loaded.
+    keys: Mutex<Vec<KeyFiles>>,
+    cache: Arc<SignatureCache>,
+    /// The gauge for the size of the signature cache.
+    entries: CacheEntriesGauge,
+    /// The fully signed zone versions for secondaries.
+    versions: Arc<SignedVersions>,
+}
+
+/// The properties of a server block that affect how its zones are signed.
+pub(crate) struct SigningContext<'a> {
+    /// The identity under which the block's keys and signatures survive a reload.
+    pub(crate) id: String,
+    /// The `server` label of the metrics.
+    pub(crate) server: &'a str,
+    pub(crate) transfer: &'a [Located<Transfer>],
+    pub(crate) layers: &'a [LocalLayer],
+    pub(crate) is_clustered: bool,
+    /// Whether names come and go at run time, which limits the TTL of negative answers.
+    pub(crate) has_dynamic_names: bool,
+}
+
+/// The signing components of one server block.
+pub(crate) struct BlockSigning {
+    /// The signer factory for the zone assembler.
+    pub(crate) signers: SignerFactory,
+    /// The signing support for the stage that answers queries.
+    pub(crate) stage: ZoneSigning,
+    /// The signed versions that are transferred to secondaries.
+    pub(crate) transferred: ServedZones,
+}
+
+/// The task that reloads a block's DNSSEC keys and resizes its signature cache.
+struct KeyMaintenance {
+    dnssec: Dnssec,
+    keys: Vec<KeyFiles>,
+    /// The time-dependent state when the keys were last sent: the number of key events passed, the
+    /// renewal period, and whether the clock was implausibly early.
+    last_sent: Option<(usize, u32, bool)>,
+    /// Sends the keys to the signers.
+    keys_tx: watch::Sender<Vec<Arc<ZoneKey>>>,
+    served: ServedZones,
+    retained: Arc<RetainedSigning>,
+    reporter: ProblemReporter,
+    /// The earliest plausible time, in Unix seconds.
+    earliest: u32,
+}
+
+impl SigningServices {
+    pub(crate) fn new(metrics: &Registry, build_time: &str) -> prometheus::Result<Self> {
+        Ok(Self {
+            queue: Mutex::default(),
+            retained: Mutex::default(),
+            families: SigningMetrics::register(metrics)?,
+            earliest: earliest_plausible(build_time),
+        })
+    }
+
+    /// Loads a block's keys and watches them until `stop` is cancelled.
+    pub(crate) async fn start(
+        &self,
+        dnssec: &Dnssec,
+        block: &SigningContext<'_>,
+        served: &ServedZones,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<BlockSigning> {
+        let (directive, before) = (dnssec.clone(), self.known_keys());
+        let keys = spawn_blocking(move || KeyFiles::load(&directive, &before)).await?;
+        let keys = keys.context("plugin/dnssec")?;
+        let retained = self.retained_for(block);
+        let policy = SigningPolicy {
+            is_compact: dnssec.is_compact,
+            has_cds: dnssec.has_cds,
+            is_shared: !block.transfer.is_empty() || block.is_clustered,
+            max_negative_ttl: match block.has_dynamic_names {
+                true => MAX_NEGATIVE_TTL,
+                false => u32::MAX,
+            },
+            earliest: self.earliest,
+            cache: Arc::clone(&retained.cache),
+        };
+        let transferred = ServedZones::default();
+        if !block.transfer.is_empty() {
+            let within = block
+                .transfer
+                .iter()
+                .flat_map(|it| it.zones.clone())
+                .collect();
+            let (cache, capacity) = (Arc::clone(&retained.cache), dnssec.cache_capacity);
+            let follow = Arc::clone(&retained.versions).run(
+                within,
+                move |zones| resize_cache(&cache, zones, capacity),
+                served.versions(),
+                transferred.clone(),
+                stop.clone(),
+            );
+            tasks.spawn(stop.clone().run_until_cancelled_owned(follow));
+        }
+        let (keys_tx, keys_rx) = watch::channel(Vec::new());
+        let mut maintenance = KeyMaintenance {
+            dnssec: dnssec.clone(),
+            keys,
+            last_sent: None,
+            keys_tx,
+            served: served.clone(),
+            retained,
+            reporter: ProblemReporter::new(),
+            earliest: self.earliest,
+        };
+        maintenance.report();
+        maintenance.send_keys();
+        tasks.spawn(stop.clone().run_until_cancelled_owned(maintenance.run()));
+        Ok(BlockSigning {
+            signers: SignerFactory::new(
+                dnssec.clone(),
+                policy,
+                keys_rx,
+                self.families.signatures.clone(),
+            ),
+            stage: ZoneSigning {
+                queue: self.queue()?,
+                networks: block.layers.iter().find_map(|layer| layer.networks.clone()),
+                hits: self.families.hits.with_label_values(&[block.server]),
+                misses: self.families.misses.with_label_values(&[block.server]),
+            },
+            transferred,
+        })
+    }
+
+    /// Returns the keys currently loaded by any block.
+    fn known_keys(&self) -> Vec<KeyFiles> {
+        let all = lock(&self.retained);
+        all.values()
+            .filter_map(Weak::upgrade)
+            .flat_map(|retained| lock(&retained.keys).clone())
+            .collect()
+    }
+
+    /// Returns a block's state from before the reload, or empty state if the block is new.
+    fn retained_for(&self, block: &SigningContext<'_>) -> Arc<RetainedSigning> {
+        let mut all = lock(&self.retained);
+        all.retain(|_, retained| retained.strong_count() > 0);
+        let known = all.entry(block.id.clone()).or_default();
+        let retained = known.upgrade().unwrap_or_else(|| {
+            Arc::new(RetainedSigning {
+                keys: Mutex::default(),
+                cache: Arc::default(),
+                entries: self.families.entries(block.server),
+                versions: Arc::new(SignedVersions::new(self.families.expiries.clone())),
+            })
+        });
+        *known = Arc::downgrade(&retained);
+        retained
+    }
+
+    /// Returns the queue of the signing thread, starting the thread if necessary.
+    fn queue(&self) -> anyhow::Result<SigningQueue> {
+        let mut known = lock(&self.queue);
+        let queue = known.take().map_or_else(SigningQueue::start, Ok);
+        Ok(known
+            .insert(queue.context("cannot start the signing thread")?)
+            .clone())
+    }
+}
+
+impl KeyMaintenance {
+    /// Polls the keys periodically. A timer for the next key event would miss a change of the
+    /// clock.
+    async fn run(mut self) {
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            match spawn_blocking(move || self.poll()).await {
+                Ok(maintenance) => self = maintenance,
+                // The process is ending.
+                Err(_) => return,
+            }
+        }
+    }
+
+    /// Reloads changed key files, and resizes the signature cache for the current zones.
+    fn poll(mut self) -> Self {
+        for files in &mut self.keys {
+            if files.refresh(&self.dnssec) {
+                self.last_sent = None;
+            }
+        }
+        self.report();
+        self.send_keys();
+        resize_cache(
+            &self.retained.cache,
+            &self.served.current(),
+            self.dnssec.cache_capacity,
+        );
+        self.retained.entries.set(self.retained.cache.entries());
+        self
+    }
+
+    /// Raises or clears the problems of the key files.
+    fn report(&self) {
+        for files in &self.keys {
+            let stem = files.stem().to_string_lossy();
+            let Some(error) = &files.error else {
+                self.reporter.clear(problems::BAD_DNSSEC_KEY, &stem);
+                continue;
+            };
+            self.reporter
+                .raise_with(problems::bad_key(&stem, error), |problem| {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    warn!(%error, problem, hint, "key not loaded, keeping the last");
+                });
+        }
+        let exposed = self.keys.iter().filter_map(KeyFiles::world_readable_path);
+        let exposed = exposed.map(|path| problems::exposed_key(&path.to_string_lossy()));
+        self.reporter
+            .replace_with(problems::DNSSEC_KEY_EXPOSED, exposed, |problem| {
+                let (path, problem, hint) =
+                    (&*problem.subject, problem.kind.code, &*problem.remedy);
+                warn!(path, problem, hint, "private key can be read by all users");
+            });
+    }
+
+    /// Sends the keys to the signers if a reload or the passage of time affects signing.
+    fn send_keys(&mut self) {
+        let now = now();
+        let passed = self
+            .keys
+            .iter()
+            .map(|files| files.key.times_passed(now))
+            .sum();
+        let progress = (passed, now / RENEWAL_PERIOD, now < self.earliest);
+        if self.last_sent.replace(progress) != Some(progress) {
+            lock(&self.retained.keys).clone_from(&self.keys);
+            self.keys_tx.send_replace(
+                self.keys
+                    .iter()
+                    .map(|files| Arc::clone(&files.key))
+                    .collect(),
+            );
+        }
+    }
+}
+
+/// Sizes the cache to hold all signatures of the signed zones, plus `capacity` more.
+fn resize_cache(cache: &SignatureCache, zones: &ZoneMap, capacity: u32) {
+    let zones = zones.iter().filter_map(|(_, zone)| zone.ok());
+    let signed = zones.filter(|zone| zone.signer().is_some());
+    let records: usize = signed.map(|zone| zone.record_count()).sum();
+    cache.set_capacity(records.saturating_add(capacity as usize));
+}
+
+/// Locks a mutex, ignoring poisoning: a panic cannot leave these values inconsistent.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The interval at which the clock and the key files are checked.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The maximum negative TTL, in seconds, for zones with dynamic names. Resolvers use a cached NSEC
+/// record to deny names that they never queried (RFC 8198).
+const MAX_NEGATIVE_TTL: u32 = 5;

@@ -1,0 +1,217 @@
+//! The `file` and `auto` directives: loading and watching their zone files.
+
+pub mod auto;
+mod setup;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::sync::Weak;
+
+use anyhow::Context as _;
+use portolan_corefile::location::ConfigLocation;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_files::zones::ZoneFileConfig;
+use portolan_files::zones::ZoneFileFinding;
+use portolan_files::zones::ZoneFileTask;
+use portolan_files::zones::ZoneNaming;
+use portolan_files::zones::examine;
+use portolan_proto::Name;
+use portolan_zone::ZoneMap;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
+use tokio_util::task::TaskTracker;
+
+use self::auto::ZoneDirectory;
+pub use self::setup::FORM;
+pub use self::setup::ZoneFile;
+pub use self::setup::setup;
+use crate::directive_zones::DirectiveZones;
+use crate::directive_zones::SerialSource;
+use crate::directive_zones::fallthrough_by_zone;
+
+/// The running `file` and `auto` directives. A reload keeps an unchanged directive running, with
+/// the zones that it last served.
+pub(crate) struct ZoneFileTasks {
+    running: Mutex<ZoneFileIndex>,
+    /// Tracks the tasks that watch the files.
+    tasks: TaskTracker,
+    /// Cancels all those tasks.
+    stop: CancellationToken,
+}
+
+/// The running zone file directives, indexed by their zones.
+#[derive(Default)]
+struct ZoneFileIndex {
+    by_zones: BTreeMap<Vec<Name>, Vec<Weak<RunningZoneFiles>>>,
+    /// The number of insertions after which the entries of ended directives are removed.
+    until_cleanup: usize,
+}
+
+/// A running `file` or `auto` directive and its loaded zones.
+struct RunningZoneFiles {
+    directive: ZoneFileDirective,
+    zones: watch::Receiver<ZoneMap>,
+    /// Cancels the task that watches the files when dropped.
+    _stop: DropGuard,
+}
+
+/// The settings of a `file` or `auto` directive. Directives with equal settings share one task.
+#[derive(Clone, Debug, PartialEq)]
+enum ZoneFileDirective {
+    File(ZoneFile),
+    Auto(ZoneDirectory),
+}
+
+impl ZoneFileTasks {
+    pub(crate) fn new(tasks: &TaskTracker, stop: &CancellationToken) -> Self {
+        Self {
+            running: Mutex::default(),
+            tasks: tasks.clone(),
+            stop: stop.clone(),
+        }
+    }
+
+    /// Returns the zones of a block's `file` and `auto` directives, in order of precedence.
+    pub(crate) async fn for_block(
+        &self,
+        files: &[Located<ZoneFile>],
+        directories: &[Located<ZoneDirectory>],
+    ) -> anyhow::Result<Vec<DirectiveZones>> {
+        let mut provided = Vec::new();
+        for (directive, position) in directives(files, directories) {
+            let plugin = directive.plugin();
+            let running = self.reuse_or_start(directive).await;
+            let running =
+                running.with_context(|| ConfigLocation::at(plugin, position).to_string())?;
+            provided.push(DirectiveZones {
+                plugin,
+                zones: running.zones.clone(),
+                serial_source: SerialSource::Origin,
+                fallthrough: Vec::new(),
+                _origin: running,
+            });
+        }
+        for (provided, file) in provided.iter_mut().zip(files) {
+            provided.fallthrough = fallthrough_by_zone(&file.zones, file.fallthrough.as_ref());
+        }
+        Ok(provided)
+    }
+
+    /// Returns the running task for an equal directive, or loads the files and starts one.
+    async fn reuse_or_start(
+        &self,
+        directive: ZoneFileDirective,
+    ) -> anyhow::Result<Arc<RunningZoneFiles>> {
+        let known = self.index().get(&directive);
+        if let Some(known) = known {
+            return Ok(known);
+        }
+        let stop = self.stop.child_token();
+        let task = ZoneFileTask::start(directive.files(), &self.tasks, stop.clone());
+        let running = Arc::new(RunningZoneFiles {
+            zones: task.await?,
+            directive,
+            _stop: stop.drop_guard(),
+        });
+        self.index().insert(&running);
+        Ok(running)
+    }
+
+    fn index(&self) -> MutexGuard<'_, ZoneFileIndex> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ZoneFileIndex {
+    fn get(&self, directive: &ZoneFileDirective) -> Option<Arc<RunningZoneFiles>> {
+        let same_zones = self.by_zones.get(directive.zones())?.iter();
+        let mut running = same_zones.filter_map(Weak::upgrade);
+        running.find(|it| it.directive == *directive)
+    }
+
+    fn insert(&mut self, running: &Arc<RunningZoneFiles>) {
+        if self.until_cleanup == 0 {
+            self.by_zones.retain(|_, entries| {
+                entries.retain(|it| it.strong_count() > 0);
+                !entries.is_empty()
+            });
+            self.until_cleanup = self.by_zones.len() + 1;
+        }
+        self.until_cleanup -= 1;
+        let zones = running.directive.zones().to_vec();
+        let same_zones = self.by_zones.entry(zones).or_default();
+        same_zones.push(Arc::downgrade(running));
+    }
+}
+
+impl ZoneFileDirective {
+    fn plugin(&self) -> &'static str {
+        match self {
+            Self::File(_) => "file",
+            Self::Auto(_) => "auto",
+        }
+    }
+
+    fn zones(&self) -> &[Name] {
+        match self {
+            Self::File(file) => &file.zones,
+            Self::Auto(auto) => &auto.zones,
+        }
+    }
+
+    /// Returns the loader configuration for the directive's files.
+    fn files(&self) -> ZoneFileConfig {
+        match self {
+            Self::File(file) => ZoneFileConfig {
+                plugin: self.plugin(),
+                path: file.path.to_string_lossy().into_owned(),
+                naming: ZoneNaming::Fixed(file.zones.clone()),
+                reload: file.reload,
+            },
+            Self::Auto(auto) => ZoneFileConfig {
+                plugin: self.plugin(),
+                path: auto.path.to_string_lossy().into_owned(),
+                naming: auto.naming(),
+                reload: auto.reload,
+            },
+        }
+    }
+}
+
+/// Returns a block's `file` and `auto` directives with their positions, in order of precedence.
+fn directives<'a>(
+    files: &'a [Located<ZoneFile>],
+    directories: &'a [Located<ZoneDirectory>],
+) -> impl Iterator<Item = (ZoneFileDirective, &'a SourcePosition)> {
+    let files = files.iter().map(|file| {
+        // Fallthrough is handled by the stage, so it must not distinguish directives here.
+        let directive = ZoneFile {
+            fallthrough: None,
+            ..file.value.clone()
+        };
+        (ZoneFileDirective::File(directive), &file.position)
+    });
+    let directories = directories
+        .iter()
+        .map(|auto| (ZoneFileDirective::Auto(auto.value.clone()), &auto.position));
+    files.chain(directories)
+}
+
+/// Reads a block's zone files once, and returns their errors and warnings, each with the position
+/// of its directive.
+pub fn check<'a>(
+    files: &'a [Located<ZoneFile>],
+    directories: &'a [Located<ZoneDirectory>],
+) -> Vec<(ZoneFileFinding, &'a SourcePosition)> {
+    let mut findings = Vec::new();
+    for (directive, position) in directives(files, directories) {
+        let found = examine(&directive.files());
+        findings.extend(found.into_iter().map(|it| (it, position)));
+    }
+    findings
+}

@@ -1,0 +1,120 @@
+//! The zones of `k8s_gateway`: synthesized like those of `zone`, plus the delegations from
+//! DNSEndpoints.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use portolan_corefile::location::ConfigLocation;
+use portolan_corefile::position::Located;
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::PLUGIN;
+use portolan_kubernetes::ZoneRecords;
+use portolan_kubernetes::directive::K8sGateway;
+use portolan_proto::Class;
+use portolan_proto::ReplyRecord;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+use portolan_zone::Zone;
+use portolan_zone::ZoneMap;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::directive_zones::DirectiveZones;
+use crate::directive_zones::SerialSource;
+use crate::directive_zones::fallthrough_by_zone;
+use crate::zone;
+use crate::zone::SynthesizedZone;
+use crate::zone::ZoneServer;
+use crate::zone::ZoneTimes;
+
+/// Returns the zones of a block's `k8s_gateway` directives, and keeps them in sync with `sources`
+/// until `stop` is cancelled.
+pub(crate) fn for_block(
+    directives: &[&Located<K8sGateway>],
+    sources: &[Arc<KubernetesHandle>],
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) -> anyhow::Result<Vec<DirectiveZones>> {
+    let mut directive_zones = Vec::new();
+    for (&directive, source) in directives.iter().zip(sources) {
+        let mut records = source.records();
+        let mut cuts = delegations(&records.borrow_and_update());
+        let first = build_zones(directive, &cuts)
+            .with_context(|| ConfigLocation::directive(PLUGIN, directive).to_string())?;
+        let (zones_tx, zones) = watch::channel(first);
+        directive_zones.push(DirectiveZones {
+            plugin: PLUGIN,
+            zones,
+            serial_source: SerialSource::Clock,
+            fallthrough: fallthrough_by_zone(&directive.zones, directive.fallthrough.as_ref()),
+            _origin: Arc::new(zones_tx.clone()),
+        });
+        let directive = directive.value.clone();
+        tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+            while records.changed().await.is_ok() {
+                let before =
+                    std::mem::replace(&mut cuts, delegations(&records.borrow_and_update()));
+                // Notify even if the delegations are unchanged, so that records of other types are
+                // merged in.
+                zones_tx.send_modify(|zones| {
+                    if before != cuts
+                        && let Ok(rebuilt) = build_zones(&directive, &cuts)
+                    {
+                        *zones = rebuilt;
+                    }
+                });
+            }
+        }));
+    }
+    Ok(directive_zones)
+}
+
+/// Builds the zones of a directive. The root zone is skipped, because it would capture the targets
+/// of all CNAMEs.
+fn build_zones(directive: &K8sGateway, cuts: &[ReplyRecord]) -> anyhow::Result<ZoneMap> {
+    let mut zones = ZoneMap::default();
+    for apex in directive.zones.iter().filter(|zone| !zone.is_root()) {
+        let servers = directive.servers_of(apex).into_iter();
+        let settings = SynthesizedZone {
+            zones: Vec::new(),
+            servers: servers
+                .map(|name| ZoneServer {
+                    name,
+                    addresses: Vec::new(),
+                })
+                .collect(),
+            mailbox: None,
+            times: ZoneTimes {
+                minimum: directive.negative_ttl,
+                ..ZoneTimes::default()
+            },
+            aliases: Vec::new(),
+        };
+        let mut records = zone::records(&settings, apex);
+        records.extend(cuts.iter().filter(|it| it.owner.is_within(apex)).cloned());
+        zones.insert(
+            apex.clone(),
+            Ok(Arc::new(Zone::from_records(apex, records)?.zone)),
+        );
+    }
+    Ok(zones)
+}
+
+/// Returns the NS records among `records`.
+fn delegations(records: &ZoneRecords) -> Vec<ReplyRecord> {
+    let mut cuts = Vec::new();
+    for (owner, sets) in records {
+        for set in sets.iter().filter(|set| set.rtype() == Rtype::NS) {
+            cuts.extend(set.borrowed().rdata().map(|rdata| ReplyRecord {
+                section: Section::Answer,
+                owner: owner.clone(),
+                rtype: Rtype::NS,
+                class: Class::IN,
+                ttl: set.ttl(),
+                rdata: rdata.to_vec(),
+            }));
+        }
+    }
+    cuts
+}

@@ -1,0 +1,457 @@
+//! Transfers one secondary zone from its primaries and keeps it up to date (RFC 1034 §4.3.5).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use portolan_tsig::unix_seconds;
+use portolan_zone::LoadedZone;
+use portolan_zone::SoaTimes;
+use portolan_zone::TransferError;
+use portolan_zone::TransferProgress;
+use portolan_zone::Unavailable;
+use portolan_zone::Zone;
+use portolan_zone::is_newer;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use tokio::time::sleep_until;
+use tracing::error;
+use tracing::info;
+use tracing::warn;
+
+use super::SecondarySnapshot;
+use super::SecondaryZoneSet;
+use crate::clock::now;
+use crate::primary::PrimaryError;
+use crate::primary::PrimaryServer;
+use crate::secondary::expiry::ExpiryGauge;
+use crate::secondary::problems;
+use crate::secondary::problems::RefreshError;
+use crate::secondary::schedule::RefreshSchedule;
+
+/// The state of the task that keeps one secondary zone up to date.
+struct RefreshTask<'c> {
+    /// The set that the zone belongs to.
+    set: &'c SecondaryZoneSet,
+    apex: &'c Name,
+    /// The last version that was loaded, even if it has expired.
+    zone: Option<Arc<Zone>>,
+    /// Whether the store lacks this version of the zone.
+    is_unsaved: bool,
+    /// Whether the zone came from other primaries, so that its serial cannot be compared with those
+    /// of the current ones.
+    is_foreign: bool,
+    schedule: RefreshSchedule,
+    /// The zone's series of the expiry gauge.
+    expiry_gauge: ExpiryGauge,
+    /// The error of the last refresh, if it failed.
+    error: Option<RefreshError>,
+    reporter: ProblemReporter,
+}
+
+/// The serial of a primary, and its position in the directive.
+type PrimarySerial<'p> = (u32, usize, &'p PrimaryServer);
+
+/// The result of a refresh for which at least one primary worked.
+struct RefreshOutcome {
+    /// The new version, or `None` if the local zone is up to date.
+    zone: Option<Zone>,
+    /// The errors of the primaries that failed.
+    others: Option<RefreshError>,
+}
+
+/// Keeps the zone `apex` of a set up to date, and refreshes it early when `wake` is signaled. Runs
+/// until the future is dropped.
+pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
+    let mut task = RefreshTask {
+        set,
+        apex,
+        zone: None,
+        is_unsaved: false,
+        is_foreign: false,
+        schedule: RefreshSchedule::new(now()),
+        expiry_gauge: set.shared.expires.series(apex, &set.primaries),
+        error: None,
+        reporter: ProblemReporter::new(),
+    };
+    let inherited = set.snapshots().get(apex).cloned();
+    match inherited {
+        Some(snapshot) => task.inherit(snapshot),
+        None => task.load_stored().await,
+    }
+    if !task.is_served() {
+        task.refresh(task.schedule.expires()).await;
+    }
+    if set.untried.fetch_sub(1, Ordering::Relaxed) == 1 {
+        set.settled.send_replace(true);
+    }
+    loop {
+        let expires = task.schedule.expires();
+        let next = task.schedule.next();
+        tokio::select! {
+            biased;
+            () = sleep_until_or_forever(expires) => {
+                task.expire();
+                // A primary with a lower serial can replace the zone now. An unconditional
+                // query would never pause for a zone whose EXPIRE is zero.
+                if task.error.as_ref().is_some_and(|it| it.is_lower_serial) {
+                    task.refresh(None).await;
+                }
+            }
+            () = wake.notified() => {
+                task.schedule.notified(now());
+                task.refresh(expires).await;
+            }
+            () = sleep_until(next) => task.refresh(expires).await,
+        }
+    }
+}
+
+impl<'c> RefreshTask<'c> {
+    /// Takes over the zone from the previous configuration. It is already being served.
+    fn inherit(&mut self, snapshot: SecondarySnapshot) {
+        let now = now();
+        self.schedule = RefreshSchedule::until(snapshot.expires, now);
+        self.set_expiry_gauge(snapshot.expires.saturating_duration_since(now).as_secs());
+        self.is_foreign = !snapshot.is_from(&self.set.primaries);
+        // The store may have changed, too.
+        self.is_unsaved = true;
+        self.zone = Some(snapshot.zone);
+    }
+
+    /// Loads the zone from the store, if it is there, and serves it unless it has expired.
+    async fn load_stored(&mut self) {
+        let Some(store) = self.set.store.clone() else {
+            return;
+        };
+        let (apex, path) = (self.apex.clone(), store.path(self.apex));
+        let loaded = tokio::task::spawn_blocking(move || store.load(&apex)).await;
+        match loaded {
+            Ok(Ok(Some(stored))) => {
+                let times = stored.zone.soa();
+                // If the clock was set back, the age is zero rather than negative.
+                let age = unix_seconds().saturating_sub(stored.confirmed);
+                self.schedule = RefreshSchedule::resumed(&times, Duration::from_secs(age), now());
+                self.set_expiry_gauge(u64::from(times.expire).saturating_sub(age));
+                if age >= u64::from(times.expire) {
+                    // Keep the expired zone as the base for an incremental transfer.
+                    self.zone = Some(Arc::new(stored.zone));
+                    return self.expire();
+                }
+                let (zone, serial) = (self.apex, times.serial);
+                info!(%zone, serial, age, "stored copy is served");
+                self.serve(Arc::new(stored.zone));
+                self.update_snapshot();
+            }
+            Ok(Ok(None)) | Err(_) => {}
+            Ok(Err(error)) => {
+                let (zone, file) = (self.apex, path.display());
+                let problem = problems::store_unreadable(zone, &path, &error);
+                self.reporter.raise_with(problem, |problem| {
+                    let (problem, hint) = (problem.kind.code, &*problem.remedy);
+                    warn!(%zone, %file, %error, problem, hint, "stored copy not taken");
+                });
+            }
+        }
+    }
+
+    /// Queries the primaries and applies any newer version. Withdraws the zone if `expires` passes
+    /// in the meantime.
+    async fn refresh(&mut self, expires: Option<Instant>) {
+        let result = {
+            let mut fetching = std::pin::pin!(self.fetch_newer());
+            tokio::select! {
+                result = &mut fetching => result,
+                () = sleep_until_or_forever(expires) => {
+                    self.withdraw();
+                    fetching.await
+                }
+                () = tokio::time::sleep(FIRST_TRANSFER_GRACE), if self.zone.is_none() && self.error.is_none() => {
+                    self.reporter.raise_with(problems::zone_loading(self.apex), |problem| {
+                        info!(zone = %self.apex, problem = problem.kind.code, "still waiting for the first transfer");
+                    });
+                    fetching.await
+                }
+            }
+        };
+        if expires.is_some_and(|end| end <= now()) && result.is_err() {
+            // The result may have arrived before the timer fired.
+            if self.is_served() {
+                self.withdraw();
+            }
+            self.schedule.expired();
+        }
+        match result {
+            Ok(refresh) => self.refreshed(refresh).await,
+            Err(error) => self.failed(error),
+        }
+    }
+
+    async fn refreshed(&mut self, refresh: RefreshOutcome) {
+        match refresh.zone {
+            Some(zone) => {
+                self.confirmed(&zone.soa());
+                self.serve(Arc::new(zone));
+                self.is_unsaved = true;
+            }
+            None => {
+                self.confirmed(&self.times().unwrap_or_default());
+                // Resume serving a zone that had expired.
+                if let Some(zone) = self.zone.clone().filter(|_| !self.is_served()) {
+                    self.serve(zone);
+                }
+            }
+        }
+        (self.error, self.is_foreign) = (None, false);
+        self.update_snapshot();
+        let (apex, reporter) = (self.apex, &self.reporter);
+        let failing = refresh
+            .others
+            .map(|error| problems::primary_fails(apex, &error));
+        let has_failing_primary = failing.is_some();
+        reporter.replace(problems::ZONE_MISSING, None);
+        reporter.replace(problems::ZONE_STALE, None);
+        reporter.replace(problems::PRIMARY_FAILS, failing);
+        self.store().await;
+        if has_failing_primary || self.is_unsaved && self.set.store.is_some() {
+            self.schedule.check_again_soon(now());
+        }
+    }
+
+    fn failed(&mut self, error: RefreshError) {
+        self.schedule.failed(self.times().as_ref(), now());
+        // The operator is waiting for a corrected serial or a new primary to take effect.
+        if error.is_lower_serial || self.is_foreign {
+            self.schedule.check_again_soon(now());
+        }
+        let problem = match &self.zone {
+            None => problems::zone_not_loaded(self.apex, &error),
+            Some(_) if self.is_served() => problems::zone_stale(self.apex, &error),
+            Some(_) => problems::zone_expired(self.apex, Some(&error)),
+        };
+        self.reporter.replace(problems::PRIMARY_FAILS, None);
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            warn!(zone = %self.apex, error = %error.cause, problem, hint, "cannot transfer zone");
+        });
+        self.error = Some(error);
+    }
+
+    fn update_snapshot(&self) {
+        if let Some((zone, expires)) = self.zone.clone().zip(self.schedule.expires()) {
+            let snapshot = SecondarySnapshot {
+                zone,
+                expires,
+                primaries: self.set.primaries.clone(),
+            };
+            self.set.snapshots().insert(self.apex.clone(), snapshot);
+        }
+    }
+
+    fn is_served(&self) -> bool {
+        self.set.zones_tx.borrow().zone(self.apex).is_some()
+    }
+
+    /// Restarts the refresh and expiry timers after a primary has confirmed the zone.
+    fn confirmed(&mut self, times: &SoaTimes) {
+        self.schedule.confirmed(times, now());
+        self.set_expiry_gauge(u64::from(times.expire));
+    }
+
+    /// Sets the expiry gauge to `left` seconds from now.
+    fn set_expiry_gauge(&self, left: u64) {
+        self.expiry_gauge.set(unix_seconds() + left);
+    }
+
+    /// Queries all primaries. Returns their serials, highest first, and the errors of those that
+    /// failed.
+    async fn query_serials(&self) -> (Vec<PrimarySerial<'c>>, Option<RefreshError>) {
+        let mut queries = tokio::task::JoinSet::new();
+        for (index, primary) in self.set.primaries.iter().enumerate() {
+            let (primary, apex) = (primary.clone(), self.apex.clone());
+            let query_permits = Arc::clone(&self.set.shared.query_permits);
+            queries.spawn(async move {
+                // The semaphore is never closed.
+                let _permit = query_permits.acquire().await;
+                (index, primary.serial(&apex).await)
+            });
+        }
+        let (mut serials, mut failures) = (Vec::new(), Vec::new());
+        while let Some(Ok((index, serial))) = queries.join_next().await {
+            match (self.set.primaries.get(index), serial) {
+                (Some(primary), Ok(serial)) => serials.push((serial, index, primary)),
+                (Some(primary), Err(error)) => failures.push((primary.server, error)),
+                (None, _) => {}
+            }
+        }
+        // The order of the primaries decides which remedy is shown.
+        let position = |server| self.set.primaries.iter().position(|it| it.server == server);
+        failures.sort_by_key(|(server, _)| position(*server));
+        serials.sort_by(
+            |(a, first, _), (b, second, _)| match (is_newer(*a, *b), a == b) {
+                (true, _) => std::cmp::Ordering::Less,
+                (false, true) => first.cmp(second),
+                (false, false) => std::cmp::Ordering::Greater,
+            },
+        );
+        (serials, RefreshError::from_failures(&failures))
+    }
+
+    /// Checks the primaries for a newer version and transfers it, trying the highest serial first.
+    async fn fetch_newer(&self) -> Result<RefreshOutcome, RefreshError> {
+        let (mut serials, failures) = self.query_serials().await;
+        if let Some(error) = failures.clone().filter(|_| serials.is_empty()) {
+            return Err(error);
+        }
+        let mut base = self.zone.as_ref().filter(|_| !self.is_foreign);
+        if let Some(own) = base.map(|zone| zone.soa().serial) {
+            let is_confirmed = serials.iter().any(|(serial, ..)| *serial == own);
+            let is_behind = serials.iter().any(|(serial, ..)| is_newer(*serial, own));
+            if is_confirmed || is_behind {
+                serials.retain(|(serial, ..)| is_newer(*serial, own));
+            } else if let Some((serial, _, primary)) = serials.first().filter(|_| self.is_served())
+            {
+                let error = RefreshError::serial_went_back(primary.server, *serial, own);
+                return Err(error.after(failures));
+            } else {
+                // RFC 1034 §4.3.5: an expired zone is discarded, so any serial replaces it.
+                base = None;
+            }
+        }
+        let (mut zone, mut failed_transfers) = (None, Vec::new());
+        for (serial, _, primary) in &serials {
+            match self.transfer(primary, *serial, base).await {
+                Ok(transferred) => {
+                    zone = Some(transferred);
+                    break;
+                }
+                Err(error) => failed_transfers.push((primary.server, error)),
+            }
+        }
+        match RefreshError::from_failures(&failed_transfers) {
+            Some(error) if zone.is_none() => Err(error),
+            others => Ok(RefreshOutcome {
+                zone,
+                others: failures.or(others),
+            }),
+        }
+    }
+
+    /// Transfers the zone from `primary`. Tries IXFR if there is a `base`, and falls back to AXFR.
+    async fn transfer(
+        &self,
+        primary: &PrimaryServer,
+        serial: u32,
+        base: Option<&Arc<Zone>>,
+    ) -> Result<Zone, PrimaryError> {
+        // The semaphore is never closed.
+        let _permit = self.set.shared.transfer_permits.acquire().await;
+        if let Some(base) = base {
+            let changes = primary.transfer(self.apex, Some(Arc::clone(base))).await;
+            if let Some(zone) = changes
+                .ok()
+                .and_then(|it| self.accept_transfer(it, primary))
+            {
+                return Ok(zone);
+            }
+            self.count_transfer("ixfr", "failed");
+        }
+        let progress = primary.transfer(self.apex, None).await;
+        let progress = progress.inspect_err(|_| self.count_transfer("axfr", "failed"))?;
+        let zone = self.accept_transfer(progress, primary);
+        zone.filter(|zone| !is_newer(serial, zone.soa().serial))
+            .ok_or(PrimaryError::Transfer(TransferError::BaseMismatch))
+    }
+
+    /// Logs and counts a completed transfer and returns its zone, or `None` if it produced none.
+    fn accept_transfer(&self, progress: TransferProgress, primary: &PrimaryServer) -> Option<Zone> {
+        let (zone, kind) = match progress {
+            TransferProgress::Full(loaded) => {
+                let LoadedZone { zone, warnings, .. } = *loaded;
+                for warning in warnings {
+                    warn!(zone = %self.apex, "{warning}");
+                }
+                (zone, "axfr")
+            }
+            TransferProgress::Changed(zone) => (*zone, "ixfr"),
+            TransferProgress::More | TransferProgress::Unchanged => return None,
+        };
+        self.count_transfer(kind, "ok");
+        let (serial, records) = (zone.soa().serial, zone.record_count());
+        let from = primary.server;
+        info!(zone = %self.apex, serial, records, kind, %from, "zone transferred");
+        Some(zone)
+    }
+
+    fn count_transfer(&self, kind: &str, result: &str) {
+        let labels = [&self.apex.to_string(), "in", kind, result];
+        self.set.shared.transfers.with_label_values(&labels).inc();
+    }
+
+    fn times(&self) -> Option<SoaTimes> {
+        self.zone.as_ref().map(|zone| zone.soa())
+    }
+
+    fn serve(&mut self, zone: Arc<Zone>) {
+        let served = Arc::clone(&zone);
+        self.set
+            .zones_tx
+            .send_modify(|zones| zones.insert(self.apex.clone(), Ok(served)));
+        self.zone = Some(zone);
+    }
+
+    /// Withdraws the zone and stops its expiry timer.
+    fn expire(&mut self) {
+        self.withdraw();
+        self.schedule.expired();
+    }
+
+    /// Stops serving the zone and reports it as expired.
+    fn withdraw(&self) {
+        self.reporter.replace(problems::ZONE_STALE, None);
+        let problem = problems::zone_expired(self.apex, self.error.as_ref());
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            error!(zone = %self.apex, problem, hint, "zone has expired");
+        });
+        self.set
+            .zones_tx
+            .send_modify(|zones| zones.insert(self.apex.clone(), Err(Unavailable::Expired)));
+    }
+
+    /// Records the confirmation time in the store, if there is one. An unsaved zone is written in
+    /// full, so that an older stored version is never marked as confirmed.
+    async fn store(&mut self) {
+        let (Some(store), Some(zone)) = (self.set.store.clone(), self.zone.clone()) else {
+            return;
+        };
+        let (file, is_unsaved) = (store.path(self.apex), self.is_unsaved);
+        let write = move || match is_unsaved {
+            true => store.save(&zone, unix_seconds()),
+            false => store.confirm(zone.apex(), unix_seconds()),
+        };
+        let written = tokio::task::spawn_blocking(write).await;
+        self.is_unsaved = !matches!(written, Ok(Ok(())));
+        let Ok(Err(error)) = written else {
+            return self.reporter.replace(problems::STORE_FAILS, None);
+        };
+        let problem = problems::store_unwritable(self.apex, &file, &error);
+        self.reporter.raise_with(problem, |problem| {
+            let (problem, hint) = (problem.kind.code, &*problem.remedy);
+            warn!(zone = %self.apex, file = %file.display(), %error, problem, hint, "copy not stored");
+        });
+    }
+}
+
+/// Sleeps until `time`, or forever if it is `None`.
+async fn sleep_until_or_forever(time: Option<Instant>) {
+    match time {
+        Some(time) => sleep_until(time).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// The time that the first transfer may take before the missing zone is reported as a problem.
+const FIRST_TRANSFER_GRACE: Duration = Duration::from_secs(2);

@@ -1,0 +1,279 @@
+//! Builds the zones of a server block from its directives and local names.
+
+use std::sync::Arc;
+
+use portolan_cluster::ZoneVersionExchange;
+use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::position::Located;
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::directive::K8sGateway;
+use portolan_server::LocalLayer;
+use portolan_server::NotifyHandler;
+use portolan_server::ResponseFilter;
+use portolan_server::ServedZones;
+use portolan_server::Stage;
+use portolan_server::StartupProgress;
+use portolan_server::ZoneStage;
+use portolan_table::RecordTable;
+use portolan_table::writer::BuilderHandle;
+use portolan_telemetry::readiness_gate::ReadinessGate;
+use portolan_tsig::TsigKeyring;
+use prometheus::Registry;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::active_zones::ActiveZones;
+use crate::assembly::ZoneAssembler;
+use crate::assembly::metrics::ZoneMetrics;
+use crate::assembly::names::LocalNameTracker;
+use crate::assembly::serials::SerialRegistry;
+use crate::assembly::updater;
+use crate::clock::ClockReading;
+use crate::directive_zones::DirectiveZones;
+use crate::dnssec::Dnssec;
+use crate::dnssec::presigned;
+use crate::dnssec::signing::SigningContext;
+use crate::dnssec::signing::SigningServices;
+use crate::file::ZoneFile;
+use crate::file::ZoneFileTasks;
+use crate::file::auto::ZoneDirectory;
+use crate::k8s_gateway;
+use crate::secondary::SecondaryShared;
+use crate::secondary::SecondaryTasks;
+use crate::secondary::SecondaryZones;
+use crate::transfer::Transfer;
+use crate::transfer::TransferredZones;
+use crate::transfer::secondaries::BlockSecondaries;
+use crate::zone;
+use crate::zone::SynthesizedZone;
+
+/// The services that load zones and keep them up to date, shared across reloads.
+pub struct ZoneServices {
+    /// The zone files of `file` and `auto` directives.
+    files: ZoneFileTasks,
+    /// The zones of `secondary` directives.
+    secondary_zones: SecondaryTasks,
+    /// The record table, whose names are merged into the zones.
+    table: Arc<RecordTable>,
+    /// The table builder, which signals changes to the table.
+    builder: BuilderHandle,
+    /// The serials assigned so far.
+    serials: SerialRegistry,
+    /// The shared state of `dnssec` directives.
+    signing: SigningServices,
+    /// The zone metrics.
+    families: ZoneMetrics,
+}
+
+/// The directives and properties of a server block that determine its zones.
+pub struct ZoneDirectives<'a> {
+    /// The `file` directives.
+    pub file: &'a [Located<ZoneFile>],
+    /// The `auto` directives.
+    pub auto: &'a [Located<ZoneDirectory>],
+    /// The `zone` directives.
+    pub zone: &'a [Located<SynthesizedZone>],
+    /// The `secondary` directives.
+    pub secondary: &'a [Located<SecondaryZones>],
+    /// The `k8s_gateway` directives that answer queries.
+    pub k8s_gateway: Vec<&'a Located<K8sGateway>>,
+    /// The `transfer` directives.
+    pub transfer: &'a [Located<Transfer>],
+    /// The `dnssec` directive.
+    pub dnssec: Option<&'a Located<Dnssec>>,
+    /// Whether the block has a source whose names come and go at run time.
+    pub has_dynamic_names: bool,
+    /// The keys of the block.
+    pub keys: &'a [Located<ServerBlockKey>],
+    /// The name of the block's view, or an empty string.
+    pub view: &'a str,
+    /// A text that identifies the block's keys and bind addresses across reloads.
+    pub endpoint_id: String,
+    /// A function that returns the `server` label of the block's metrics. It is called only if the
+    /// block has zones, because it may have to list the network interfaces.
+    pub server_label: Box<dyn Fn() -> anyhow::Result<String> + Send + Sync + 'a>,
+}
+
+/// The local name sources of a block, which are merged into its zones.
+pub struct LocalNames<'a> {
+    /// The table layers of the block, in lookup order.
+    pub layers: &'a [LocalLayer],
+    /// The sources of the block's answering `k8s_gateway` directives, in order.
+    pub gateways: Vec<Arc<KubernetesHandle>>,
+    /// The loading progress of the sources.
+    pub startup: StartupProgress,
+    /// The exchange of zone versions with the other cluster members, if the block is clustered.
+    pub versions: Option<ZoneVersionExchange>,
+}
+
+/// The zones of a server block.
+pub struct BlockZones {
+    /// The zone versions that are transferred to secondaries.
+    pub transferred: TransferredZones,
+    /// The zones, for the console.
+    pub active: ActiveZones,
+    /// The stage that answers queries from the zones.
+    pub stage: Arc<dyn Stage>,
+    /// The handler of NOTIFY messages for secondary zones.
+    pub notified: Option<Arc<dyn NotifyHandler>>,
+}
+
+impl ZoneServices {
+    /// Creates the services, with no zones yet. `builder` writes the local names to `table`.
+    /// Zones are not signed while the clock is far behind `build_time`, which is in RFC 3339.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the registry already contains one of the metrics.
+    pub fn new(
+        table: Arc<RecordTable>,
+        builder: BuilderHandle,
+        secondary_shared: SecondaryShared,
+        build_time: &str,
+        metrics: &Registry,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            files: ZoneFileTasks::new(tasks, stop),
+            secondary_zones: SecondaryTasks::new(secondary_shared, tasks, stop),
+            table,
+            builder,
+            serials: SerialRegistry::default(),
+            signing: SigningServices::new(metrics, build_time)?,
+            families: ZoneMetrics::register(metrics)?,
+        })
+    }
+
+    /// Returns the record table that holds the local names.
+    pub fn table(&self) -> Arc<RecordTable> {
+        Arc::clone(&self.table)
+    }
+
+    /// Delays readiness until new secondary zones have been transferred for the first time.
+    pub fn gate_readiness(&self, readiness: &ReadinessGate) {
+        self.secondary_zones.gate_readiness(readiness);
+    }
+
+    /// Builds the zones of a block, merged with its local names, and keeps them updated until
+    /// `stop` is cancelled. Returns `None` if the block has no zones.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a zone or a key cannot be loaded, or if a zone to be signed is already signed.
+    pub async fn serve(
+        &self,
+        block: ZoneDirectives<'_>,
+        local: LocalNames<'_>,
+        pools: Option<Arc<dyn ResponseFilter>>,
+        keys: &TsigKeyring,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> anyhow::Result<Option<BlockZones>> {
+        let block_keys = block.keys.iter().map(|key| format!("{:?}", key.value));
+        let block_id: String = block_keys.chain([block.view.to_owned()]).collect();
+        // If several directives provide the same zone, the first one wins.
+        let (secondary_zones, notified) =
+            self.secondary_zones
+                .for_block(block.secondary, &block_id, keys);
+        let directive_zones = [
+            self.files.for_block(block.file, block.auto).await?,
+            secondary_zones,
+            zone::for_block(block.zone)?,
+            k8s_gateway::for_block(&block.k8s_gateway, &local.gateways, tasks, stop)?,
+        ];
+        let directive_zones = directive_zones
+            .into_iter()
+            .flatten()
+            .collect::<Vec<DirectiveZones>>();
+        // `k8s_gateway .` has no zone.
+        let has_zone = |it: &&DirectiveZones| {
+            it.plugin != portolan_kubernetes::PLUGIN || it.zones.borrow().iter().next().is_some()
+        };
+        let Some(first) = directive_zones.iter().find(has_zone) else {
+            return Ok(None);
+        };
+        let plugin = first.plugin;
+        let has_file_or_secondary = matches!(plugin, "file" | "auto" | "secondary");
+        let fallthrough = directive_zones
+            .iter()
+            .flat_map(|directive_zones| directive_zones.fallthrough.clone());
+        let fallthrough = fallthrough.collect();
+        let served = ServedZones::default();
+        let active = ActiveZones {
+            served: served.clone(),
+            directive_zones: directive_zones
+                .iter()
+                .map(|it| (it.plugin, it.zones.clone()))
+                .collect(),
+        };
+        if has_file_or_secondary {
+            let report = presigned::report_expiry(active.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(report));
+        }
+        let layers = local.layers.to_vec();
+        let names = LocalNameTracker::new(
+            Arc::clone(&self.table),
+            layers,
+            zone::aliases(block.zone),
+            &local.gateways,
+        );
+        let secondaries = BlockSecondaries::new(block.transfer);
+        let serials = self
+            .serials
+            .for_block(block_id, secondaries.clone(), ClockReading::now());
+        let server = (block.server_label)()?;
+        let families = self.families.for_block(&server, block.view);
+        let (signers, signing, transferred) = match block.dnssec {
+            Some(dnssec) => {
+                presigned::refuse_to_sign(dnssec, &directive_zones)?;
+                let context = SigningContext {
+                    id: format!("{} {}", block.endpoint_id, block.view),
+                    server: &server,
+                    transfer: block.transfer,
+                    layers: local.layers,
+                    is_clustered: local.versions.is_some(),
+                    has_dynamic_names: block.has_dynamic_names,
+                };
+                let signing = self.signing.start(dnssec, &context, &served, tasks, stop);
+                let signing = signing.await?;
+                (
+                    Some(signing.signers),
+                    Some(signing.stage),
+                    signing.transferred,
+                )
+            }
+            None => (None, None, served.clone()),
+        };
+        // Cluster members use the same serial for the same content, but each has its own
+        // signatures.
+        let signed = block.dnssec.filter(|_| local.versions.is_some());
+        let transferred = TransferredZones {
+            served: transferred,
+            always_axfr: signed.map(|it| it.zones.clone()).unwrap_or_default(),
+            endpoint_id: block.endpoint_id,
+        };
+        let assembly = ZoneAssembler::new(
+            directive_zones,
+            names,
+            (local.startup, local.versions),
+            serials,
+            served.clone(),
+            families,
+            signers,
+        );
+        updater::serve(assembly, secondaries.servers, &self.builder, tasks, stop).await;
+        let stage = Arc::new(
+            ZoneStage::new(plugin, served, fallthrough)
+                .with_name_servers(has_file_or_secondary)
+                .with_selector(pools)
+                .with_signing(signing),
+        );
+        Ok(Some(BlockZones {
+            transferred,
+            active,
+            stage,
+            notified,
+        }))
+    }
+}

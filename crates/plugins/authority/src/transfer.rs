@@ -1,0 +1,198 @@
+//! The `transfer` directive: which clients may transfer a block's zones, and which secondaries are
+//! notified of changes.
+
+mod lag;
+mod notifier;
+mod notify_queue;
+mod notify_target;
+mod problems;
+pub(crate) mod secondaries;
+mod setup;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+use std::sync::Weak;
+
+use arc_swap::ArcSwap;
+use ipnet::IpNet;
+use portolan_corefile::position::Located;
+use portolan_proto::Name;
+use portolan_server::ServedZones;
+use portolan_server::TransferClient;
+use portolan_server::TransferHandler;
+use portolan_server::TransferLimiter;
+use portolan_server::TransferRule;
+use portolan_tsig::TsigKeyring;
+use portolan_zone::JournalSet;
+use prometheus::IntCounterVec;
+use prometheus::Opts;
+use prometheus::Registry;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use self::notifier::ZoneNotifier;
+use self::notify_target::NotifyTarget;
+pub use self::setup::FORM;
+pub use self::setup::Transfer;
+pub use self::setup::TransferClients;
+pub use self::setup::TransferGrant;
+pub use self::setup::note;
+pub use self::setup::setup;
+use crate::secondary::SecondaryShared;
+use crate::secondary::SecondaryZoneSet;
+use crate::secondary::expiry::ExpiryMetrics;
+
+/// The limits, metrics and journals that all zone transfers share across reloads.
+pub struct TransferServices {
+    /// Limits the number of concurrent outgoing transfers.
+    limiter: Arc<TransferLimiter>,
+    /// Counts finished transfers.
+    transfers: IntCounterVec,
+    /// Counts NOTIFY messages.
+    notifies: IntCounterVec,
+    /// The expiry time metrics of secondary zones.
+    expires: ExpiryMetrics,
+    /// The journals of each block, indexed by its keys and bind addresses so that they survive a
+    /// reload.
+    journals: Mutex<BTreeMap<String, Weak<ArcSwap<JournalSet>>>>,
+}
+
+/// The zones of one block in the form that secondaries receive.
+pub struct TransferredZones {
+    /// The published versions, fully signed if `dnssec` applies.
+    pub(crate) served: ServedZones,
+    /// Zones at or below these names are always transferred in full, never incrementally.
+    pub(crate) always_axfr: Vec<Name>,
+    /// The block's keys and bind addresses, which identify its journals across reloads.
+    pub(crate) endpoint_id: String,
+}
+
+impl TransferServices {
+    /// Creates the shared state and registers its metrics.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the registry already contains one of the metrics.
+    pub fn new(registry: &Registry) -> anyhow::Result<Self> {
+        let counter = |name: &str, help: &str, labels: &[&str]| {
+            let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
+            registry.register(Box::new(counter.clone()))?;
+            Ok::<_, prometheus::Error>(counter)
+        };
+        Ok(Self {
+            expires: ExpiryMetrics::register(registry)?,
+            limiter: Arc::default(),
+            transfers: counter(
+                "portolan_transfers_total",
+                "Zone transfers that ended.",
+                &["zone", "direction", "kind", "result"],
+            )?,
+            notifies: counter(
+                "portolan_notifies_total",
+                "Zone change notifications (NOTIFY), by direction and result.",
+                &["direction", "result"],
+            )?,
+            journals: Mutex::default(),
+        })
+    }
+
+    /// Creates the limits and metrics that all secondary zones share.
+    pub fn secondary_shared(&self) -> SecondaryShared {
+        SecondaryShared {
+            transfer_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_TRANSFERS)),
+            query_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_QUERIES)),
+            transfers: self.transfers.clone(),
+            notifies: self.notifies.clone(),
+            expires: self.expires.clone(),
+        }
+    }
+
+    /// Builds the handler of a block's outgoing transfers, or returns `None` if it has no
+    /// `transfer` directive. Secondaries are notified from the time `activated` is cancelled until
+    /// `stop` is.
+    pub fn handler(
+        &self,
+        directives: &[Located<Transfer>],
+        zones: &TransferredZones,
+        keys: &TsigKeyring,
+        tasks: &TaskTracker,
+        (activated, stop): (&CancellationToken, &CancellationToken),
+    ) -> Option<Arc<TransferHandler>> {
+        if directives.is_empty() {
+            return None;
+        }
+        let journals = self.journals_of(&zones.endpoint_id);
+        let secondaries = directives
+            .iter()
+            .flat_map(|transfer| notify_targets(transfer, keys));
+        let notifier = ZoneNotifier::new(
+            Arc::clone(&journals),
+            secondaries.collect(),
+            self.notifies.clone(),
+        );
+        let (versions, activated) = (zones.served.versions(), activated.clone());
+        let notify = async move {
+            // A notified secondary queries immediately, so wait until the zones are served.
+            activated.cancelled().await;
+            notifier.run(versions).await;
+        };
+        tasks.spawn(stop.clone().run_until_cancelled_owned(notify));
+        let rules = directives.iter().map(|transfer| TransferRule {
+            zones: transfer.zones.clone(),
+            clients: transfer.to.iter().map(client).collect(),
+        });
+        Some(Arc::new(TransferHandler {
+            zones: zones.served.clone(),
+            always_axfr: zones.always_axfr.clone(),
+            journals,
+            rules: rules.collect(),
+            limiter: Arc::clone(&self.limiter),
+            count: self.transfers.clone(),
+        }))
+    }
+
+    /// Returns the block's journals from the previous configuration, or new ones.
+    fn journals_of(&self, endpoint_id: &str) -> Arc<ArcSwap<JournalSet>> {
+        let mut known = self.journals.lock().unwrap_or_else(PoisonError::into_inner);
+        known.retain(|_, journals| journals.strong_count() > 0);
+        if let Some(journals) = known.get(endpoint_id).and_then(Weak::upgrade) {
+            return journals;
+        }
+        let journals = Arc::new(ArcSwap::default());
+        known.insert(endpoint_id.to_owned(), Arc::downgrade(&journals));
+        journals
+    }
+}
+
+/// Translates a `to` entry into a client that may transfer zones.
+fn client(to: &TransferGrant) -> TransferClient {
+    TransferClient {
+        network: match to.clients {
+            TransferClients::Any => None,
+            TransferClients::Network(network) => Some(network),
+            TransferClients::Server(server) => Some(IpNet::from(server.ip())),
+        },
+        key: to.key.as_ref().map(|key| key.value.clone()),
+    }
+}
+
+/// Returns the secondaries to notify: the servers that a directive lists by address.
+fn notify_targets(transfer: &Transfer, keys: &TsigKeyring) -> Vec<NotifyTarget> {
+    let secondary = |to: &TransferGrant| {
+        let TransferClients::Server(server) = to.clients else {
+            return None;
+        };
+        Some(NotifyTarget {
+            zones: transfer.zones.clone(),
+            server,
+            source: transfer
+                .source
+                .filter(|source| source.is_ipv4() == server.is_ipv4()),
+            key: to.key.as_ref().and_then(|key| keys.get(key)).cloned(),
+        })
+    };
+    transfer.to.iter().filter_map(secondary).collect()
+}
