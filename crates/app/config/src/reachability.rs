@@ -15,6 +15,8 @@ mod shadow;
 use std::collections::BTreeSet;
 use std::slice;
 
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::zone::list;
 use portolan_proto::Name;
 
 use self::reach::ReachabilityModel;
@@ -22,8 +24,6 @@ pub(crate) use self::shadow::find_shadowed;
 use crate::directive::DirectiveOccurrence;
 use crate::directive::DirectiveRole;
 use crate::directive::ServerBlock;
-use portolan_corefile::position::SourcePosition;
-use portolan_corefile::zone::list;
 
 /// A description of one stage of a server block, including whether queries can reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,7 +133,7 @@ impl ServerBlock {
         let docker = self
             .docker_cluster
             .iter()
-            .flat_map(|docker| docker.fallthrough.iter().flat_map(|fall| &fall.zones));
+            .flat_map(|it| it.docker.fallthrough.iter().flat_map(|fall| &fall.zones));
         let traefik = self
             .traefik_externals
             .iter()

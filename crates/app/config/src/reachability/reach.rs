@@ -10,6 +10,11 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use portolan_corefile::fallthrough::Fallthrough;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::zone::ancestors;
+use portolan_corefile::zone::list;
 use portolan_proto::Class;
 use portolan_proto::Name;
 
@@ -22,11 +27,6 @@ use crate::directive::forward::ForwardStanza;
 use crate::directive::rewrite::NameMatchKind;
 use crate::directive::rewrite::RewriteAction;
 use crate::directive::template::Template;
-use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
-use portolan_corefile::zone::ancestors;
-use portolan_corefile::zone::list;
 
 /// The number of zones and directives above which a block is too large for sampling.
 const MAX_SAMPLED: usize = 500;
@@ -427,12 +427,12 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
         fallthrough: None,
         passes: ImplicitFallthrough::Chase,
     }));
-    if let Some(docker) = &block.docker_cluster {
+    if let Some(directive) = &block.docker_cluster {
         locals.push(LocalStage {
             name: "docker-cluster",
-            position: &docker.position,
+            position: &directive.position,
             zones: everywhere,
-            fallthrough: docker.fallthrough.as_ref(),
+            fallthrough: directive.docker.fallthrough.as_ref(),
             passes: ImplicitFallthrough::Nothing,
         });
     }

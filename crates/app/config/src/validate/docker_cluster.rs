@@ -2,6 +2,10 @@
 
 use std::net::IpAddr;
 
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::position::Located;
+use portolan_corefile::zone::list;
 use portolan_proto::Name;
 use portolan_text::NamePattern;
 use portolan_text::PatternSegment;
@@ -9,10 +13,6 @@ use portolan_text::PatternSegment;
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::ClusterOptions;
 use crate::directive::docker_cluster::DockerCluster;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::position::Located;
-use portolan_corefile::zone::list;
 
 /// Reports clusters that would bind the same port. Identical directives share one cluster and do
 /// not conflict.
@@ -49,8 +49,8 @@ pub(crate) fn warn_of_foreign_names(blocks: &[Located<ServerBlock>], sink: &mut 
             .iter()
             .filter_map(|b| Some((b, b.docker_cluster.as_ref()?)))
     };
-    for (block, docker) in with_docker() {
-        for pattern in &docker.names {
+    for (block, directive) in with_docker() {
+        for pattern in &directive.docker.names {
             let Some(end) = fixed_suffix(pattern) else {
                 continue;
             };
@@ -58,7 +58,7 @@ pub(crate) fn warn_of_foreign_names(blocks: &[Located<ServerBlock>], sink: &mut 
                 let mut zones = block.zones();
                 zones.any(|zone| end.is_within(zone) || zone.is_within(&end))
             };
-            let mut having = with_docker().filter(|(_, docker)| docker.names.contains(pattern));
+            let mut having = with_docker().filter(|(_, it)| it.docker.names.contains(pattern));
             if having.any(|(block, _)| serves(block)) {
                 continue;
             }
@@ -68,7 +68,7 @@ pub(crate) fn warn_of_foreign_names(blocks: &[Located<ServerBlock>], sink: &mut 
                  add the zone '{end}' to the block's zones",
                 list(&zones)
             );
-            sink.warn(&docker.position, message);
+            sink.warn(&directive.position, message);
         }
     }
 }

@@ -22,7 +22,8 @@ pub(crate) fn add_from_environment(
     }
     for block in blocks {
         if let Some(docker) = &mut block.value.docker_cluster {
-            let (is_clustered, endpoints) = (docker.cluster.enabled, &mut docker.value.endpoints);
+            let (is_clustered, endpoints) =
+                (docker.cluster.enabled, &mut docker.value.docker.endpoints);
             let set_docker_host = |text: &str| {
                 if endpoints.is_empty() {
                     endpoints.extend(DockerEndpoint::parse(text));

@@ -65,7 +65,8 @@ fn the_builtin_configuration_is_the_example() {
     let example = load_corefile("Corefile.example", BUILTIN_COREFILE, &options).expect("accepted");
     assert_eq!(builtin, example.config);
     let block = builtin.blocks.first().expect("a block");
-    let docker = block.docker_cluster.as_ref().expect("docker-cluster");
+    let directive = block.docker_cluster.as_ref().expect("docker-cluster");
+    let docker = &directive.docker;
     assert!(docker.fallthrough.is_some());
     assert_eq!(docker.labels, ["coredns.host.name", "joyride.host.name"]);
     assert_eq!(docker.ttl, 60);
@@ -98,12 +99,13 @@ fn joyride_corefile_loads_unchanged() {
     let block = config.blocks.first().expect("a block");
     assert_eq!(block.keys.first().expect("a key").port, 54);
     assert_eq!(block.position.to_string(), "Corefile:1:1");
-    let docker = block.docker_cluster.as_ref().expect("docker-cluster");
+    let directive = block.docker_cluster.as_ref().expect("docker-cluster");
+    let docker = &directive.docker;
     assert_eq!(
         (docker.unknown_action, docker.host.detect),
         (UnknownAction::Drop, true)
     );
-    assert_eq!(docker.position.to_string(), "Corefile:7:5");
+    assert_eq!(directive.position.to_string(), "Corefile:7:5");
     assert!(block.traefik_externals.is_some());
     assert!(block.stages().iter().all(|stage| stage.reached));
 }

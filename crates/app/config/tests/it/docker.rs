@@ -27,7 +27,7 @@ fn in_environment(variables: &[(&str, &str)]) -> Result<DockerCluster, String> {
 
 #[test]
 fn an_empty_block_has_every_default() {
-    let docker = in_environment(&[]).expect("accepted");
+    let DockerCluster { docker, cluster } = in_environment(&[]).expect("accepted");
     assert!(docker.endpoints.is_empty() && docker.host.addresses.is_empty());
     assert!(docker.host.detect && docker.reverse);
     assert!(!docker.healthy_only && !docker.traefik_labels);
@@ -37,16 +37,13 @@ fn an_empty_block_has_every_default() {
         (60, 30, 100)
     );
     assert_eq!(
-        (docker.unknown_action, docker.fallthrough.as_ref()),
+        (docker.unknown_action, docker.fallthrough),
         (UnknownAction::Drop, None)
     );
     assert_eq!(docker.linger, Duration::from_secs(5));
-    assert!(!docker.cluster.enabled);
-    assert_eq!(
-        (docker.cluster.port, docker.cluster.discovery_port),
-        (7946, 8889)
-    );
-    assert_eq!(docker.cluster.bind_address.to_string(), "0.0.0.0");
+    assert!(!cluster.enabled);
+    assert_eq!((cluster.port, cluster.discovery_port), (7946, 8889));
+    assert_eq!(cluster.bind_address.to_string(), "0.0.0.0");
 }
 
 #[test]
@@ -58,7 +55,7 @@ fn every_property_is_kept() {
          max_names 10000 ; cluster_enabled no ; cluster_port 7 ; cluster_seeds x:1,y ; \
          node_name n ; cluster_bind_addr 192.0.2.3 ; discovery_port 0 }",
     );
-    let docker = block.docker_cluster.expect("docker-cluster");
+    let DockerCluster { docker, cluster } = block.docker_cluster.expect("docker-cluster").value;
     let endpoints: Vec<&str> = docker.endpoints.iter().map(|e| e.as_str()).collect();
     assert_eq!(
         endpoints,
@@ -75,12 +72,9 @@ fn every_property_is_kept() {
     );
     assert_eq!(docker.unknown_action, UnknownAction::Refused);
     assert!(docker.healthy_only && docker.traefik_labels && !docker.reverse);
-    assert_eq!(
-        (docker.cluster.port, docker.cluster.discovery_port),
-        (7, 8889)
-    );
-    assert_eq!(docker.cluster.seeds.len(), 2);
-    assert_eq!(docker.cluster.node_name.as_deref(), Some("n"));
+    assert_eq!((cluster.port, cluster.discovery_port), (7, 8889));
+    assert_eq!(cluster.seeds.len(), 2);
+    assert_eq!(cluster.node_name.as_deref(), Some("n"));
 }
 
 #[test]
@@ -90,7 +84,7 @@ fn names_can_come_from_patterns_and_labels_of_other_tools() {
          names_of traefik caddy ; names_of caddy=proxy nginx-proxy ; \
          only \"k in (a, b),!c\" d=e ; target container lan br0 }",
     );
-    let docker = block.docker_cluster.expect("docker-cluster");
+    let docker = block.docker_cluster.expect("docker-cluster").value.docker;
     assert_eq!((docker.names.len(), docker.only.len()), (2, 2));
     assert_eq!(docker.caddy_labels, ["caddy", "proxy"]);
     let networks = docker.own_networks.as_deref().expect("networks");
@@ -170,7 +164,7 @@ fn linger_accepts_a_duration_or_until_removed() {
         ("linger until-removed ; linger 1s", 1, false),
     ] {
         let docker = stanza(&format!("docker-cluster {{ {lines} }}")).docker_cluster;
-        let docker = docker.expect("docker-cluster");
+        let docker = docker.expect("docker-cluster").value.docker;
         assert_eq!(docker.linger, Duration::from_secs(time), "{lines}");
         assert_eq!(docker.keeps_stopped, keeps_stopped, "{lines}");
     }
@@ -217,6 +211,7 @@ fn unknown_actions_have_joyride_names() {
             docker
                 .docker_cluster
                 .expect("docker-cluster")
+                .docker
                 .unknown_action,
             action
         );
@@ -302,7 +297,7 @@ fn allowed_zones_are_merged_and_the_environment_replaces_them() {
     for (value, expected) in [("", &["a.", "b.", "c."][..]), ("d, .", &["d.", "."])] {
         let loaded = load_with(text, &[("LABEL_ALLOWED_ZONES", value)]).expect("accepted");
         let docker = loaded.config.blocks[0].docker_cluster.as_ref();
-        let zones = docker.expect("docker-cluster").allowed_zones.iter();
+        let zones = docker.expect("docker-cluster").docker.allowed_zones.iter();
         assert_eq!(zones.map(ToString::to_string).collect::<Vec<_>>(), expected);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use portolan_config::DockerCluster;
 use portolan_config::ReportLevel;
 use portolan_config::ServerBlock;
 use portolan_config::ValidatedConfig;
@@ -297,10 +298,9 @@ fn summary(variables: &[(&str, &str)]) -> Result<String, String> {
 }
 
 fn lines(config: &ValidatedConfig, block: &ServerBlock) -> Option<Vec<String>> {
-    let docker = &block.docker_cluster.as_ref()?.value;
+    let DockerCluster { docker, cluster } = &block.docker_cluster.as_ref()?.value;
     let traefik = &block.traefik_externals.as_ref()?.value;
     let hosts = &block.hosts.as_ref()?.value;
-    let cluster = &docker.cluster;
     let texts = |values: Vec<String>| values.join(" ");
     Some(vec![
         format!(

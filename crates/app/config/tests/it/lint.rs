@@ -16,7 +16,7 @@ use crate::support::stanza;
 fn commas_in_lists_are_treated_as_separators() {
     for text in ["a, b", "a ,b", "a,b", "a , b", "\"a, b\""] {
         let block = stanza(&format!("docker-cluster {{ label {text} }}"));
-        let docker = block.docker_cluster.expect("docker-cluster");
+        let docker = block.docker_cluster.expect("docker-cluster").value.docker;
         assert_eq!(docker.labels, ["a", "b"], "{text}");
     }
     for (with, without) in [
