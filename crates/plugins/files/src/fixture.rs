@@ -84,7 +84,11 @@ impl<F> FilesFixture<F> {
 
 impl RunningTask {
     pub(crate) async fn batch(&mut self) -> Option<ChangeBatch> {
-        let batch = tokio::time::timeout(BATCH_TIMEOUT, self.batches.recv());
+        self.batch_within(BATCH_TIMEOUT).await
+    }
+
+    pub(crate) async fn batch_within(&mut self, limit: Duration) -> Option<ChangeBatch> {
+        let batch = tokio::time::timeout(limit, self.batches.recv());
         batch.await.ok().flatten()
     }
 

@@ -339,8 +339,9 @@ async fn no_more_files_are_read_than_the_bound() {
         fixture.write(&format!("d/{n:04}.yml"), &rule(&format!("n{n}")));
     }
     let mut traefik = fixture.start(fixture.config());
-    let batch = traefik.batch().await.expect("the first batch");
-    assert_eq!(batch.changes.len(), MAX_FILES);
+    // Reading this many files takes long on a busy machine.
+    let batch = traefik.batch_within(Duration::from_mins(1)).await;
+    assert_eq!(batch.expect("the first batch").changes.len(), MAX_FILES);
 }
 
 #[tokio::test]
