@@ -6,37 +6,25 @@
 //! `FORM` describes the syntax. If the directive affects queries, its `note` describes what it
 //! does.
 
-pub(crate) mod acl;
-pub(crate) mod any;
 pub(crate) mod auto;
 pub(crate) mod bind;
-pub(crate) mod bufsize;
 pub(crate) mod cache;
 pub(crate) mod cancel;
-pub(crate) mod chaos;
 pub(crate) mod console;
 pub(crate) mod debug;
-pub(crate) mod dns64;
 pub(crate) mod dnssec;
-pub(crate) mod dnstap;
 pub(crate) mod docker_cluster;
-pub(crate) mod erratic;
 pub(crate) mod errors;
 pub(crate) mod file;
 pub(crate) mod forward;
-pub(crate) mod header;
 pub(crate) mod health;
 pub(crate) mod hosts;
 pub(crate) mod https;
 pub(crate) mod k8s_gateway;
-pub(crate) mod loadbalance;
-pub(crate) mod local;
 pub(crate) mod log;
 pub(crate) mod loop_detection;
 pub(crate) mod metadata;
-pub(crate) mod minimal;
 pub(crate) mod multisocket;
-pub(crate) mod nsid;
 pub(crate) mod pool;
 pub(crate) mod prometheus;
 pub(crate) mod proxyproto;
@@ -44,11 +32,9 @@ pub(crate) mod publish;
 pub(crate) mod quic;
 pub(crate) mod ready;
 pub(crate) mod reload;
-pub(crate) mod rewrite;
 pub(crate) mod root;
 pub(crate) mod rrl;
 pub(crate) mod secondary;
-pub(crate) mod template;
 pub(crate) mod timeouts;
 pub(crate) mod tls;
 pub(crate) mod traefik_externals;
@@ -56,37 +42,38 @@ pub(crate) mod transfer;
 pub(crate) mod tsig;
 pub(crate) mod view;
 pub(crate) mod wan_address;
-pub(crate) mod whoami;
 pub(crate) mod zone;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use acl::Acl;
 use auto::ZoneDirectory;
 use bind::Bind;
 use cache::CacheSettings;
-use chaos::ChaosSettings;
 use console::ConsoleSettings;
-use dns64::Dns64;
 use dnssec::Dnssec;
-use dnstap::Dnstap;
 use docker_cluster::DockerCluster;
-use erratic::ErraticSettings;
 use errors::ErrorLog;
 use file::ZoneFile;
 use forward::ForwardStanza;
-use header::HeaderChanges;
 use health::HealthSettings;
 use hosts::Hosts;
 use https::HttpsLimits;
 use k8s_gateway::K8sGateway;
-use loadbalance::LoadBalance;
-use local::LocalhostSettings;
 use log::LogRule;
 use multisocket::Multisocket;
+use portolan_basic::BasicDirectives;
+use portolan_basic::DirectiveGroup;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::position::Located;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::BlockSetup;
+use portolan_dnstap::directive as dnstap;
+use portolan_dnstap::directive::Dnstap;
 use portolan_proto::Name;
 use portolan_target::PoolDefinition;
 use prometheus::Prometheus;
@@ -95,10 +82,8 @@ use publish::Publish;
 use quic::Quic;
 use ready::Ready;
 use reload::Reload;
-use rewrite::Rewrite;
 use rrl::Rrl;
 use secondary::SecondaryZones;
-use template::Template;
 use timeouts::Timeouts;
 use tls::Tls;
 use traefik_externals::TraefikExternals;
@@ -107,12 +92,6 @@ use tsig::Tsig;
 use view::View;
 use wan_address::WanAddress;
 use zone::SynthesizedZone;
-
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::key::ServerBlockKey;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
-use portolan_corefile::scope::BlockSetup;
 
 /// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,9 +119,13 @@ pub(crate) struct DirectiveOccurrence<'b> {
 }
 
 /// Generates, from one list of directives, the fields of a server block, the list of forms, the
-/// call of each `setup`, and the block's description.
+/// call of each `setup`, and the block's description. An entry `..Group` stands for a group of the
+/// small directives, which `portolan_basic` lists.
 macro_rules! directives {
-    ($($(#[$doc:meta])* $module:ident: $value:ty => $role:ident,)+) => {
+    ($(
+        $(#[$doc:meta])* $module:ident: $value:ty => $role:ident,
+        $(..$group:ident => $group_role:ident,)?
+    )+) => {
         /// A server block: a set of zones and the directives that handle their queries.
         ///
         /// All its zones share the same directives.
@@ -151,33 +134,44 @@ macro_rules! directives {
             /// The keys, in file order. Never empty.
             pub keys: Vec<Located<ServerBlockKey>>,
             $($(#[$doc])* pub $module: $value,)+
+            /// The small directives, such as `acl` and `rewrite`.
+            pub basic: BasicDirectives,
             /// The zones that the block mentions but whose queries go to another block on all of
             /// its listeners, each with the position of that block.
             pub(crate) shadowed: BTreeMap<Name, Located<()>>,
         }
 
         /// The syntax description of every directive.
-        pub(crate) const FORMS: &[&DirectiveForm] = &[$(&$module::FORM),+];
+        pub(crate) static FORMS: LazyLock<Vec<&DirectiveForm>> = LazyLock::new(|| {
+            [$(&[&$module::FORM][..], $(DirectiveGroup::$group.forms(),)?)+].concat()
+        });
 
         impl ServerBlock {
             /// Builds a block by running the `setup` of every directive.
             pub(crate) fn read(keys: Vec<Located<ServerBlockKey>>, setup: &mut BlockSetup<'_>) -> Self {
-                Self {
-                    keys,
-                    shadowed: BTreeMap::new(),
-                    $($module: setup.run(&$module::FORM, $module::setup),)+
-                }
+                let mut block = Self { keys, ..Self::default() };
+                $(
+                    block.$module = setup.run(&$module::FORM, $module::setup);
+                    $(block.basic.read(DirectiveGroup::$group, setup);)?
+                )+
+                block
             }
 
             /// Returns the directives written in the block, in the order of the directive list.
             pub(crate) fn occurrences(&self) -> Vec<DirectiveOccurrence<'_>> {
                 let mut found = Vec::new();
-                $(found.extend(self.$module.iter().map(|written| DirectiveOccurrence {
-                    name: $module::FORM.name(),
-                    role: DirectiveRole::$role,
-                    position: &written.position,
-                    note: directives!(@note $role $module written),
-                }));)+
+                $(
+                    found.extend(self.$module.iter().map(|written| DirectiveOccurrence {
+                        name: $module::FORM.name(),
+                        role: DirectiveRole::$role,
+                        position: &written.position,
+                        note: directives!(@note $role $module written),
+                    }));
+                    $(self.basic.for_each(DirectiveGroup::$group, |name, position, note| {
+                        let role = DirectiveRole::$group_role;
+                        found.push(DirectiveOccurrence { name, role, position, note });
+                    });)?
+                )+
                 found
             }
         }
@@ -195,27 +189,12 @@ directives! {
     cancel: Option<Located<Duration>> => Around,
     /// The TSIG keys and the messages that must be signed.
     tsig: Option<Located<Tsig>> => Around,
-    /// The maximum size of a UDP response, in octets.
-    bufsize: Option<Located<u16>> => Around,
-    /// The header flags to set or clear.
-    header: Option<Located<HeaderChanges>> => Around,
-    /// The rules that rewrite queries and answers, applied in this order.
-    rewrite: Vec<Located<Rewrite>> => Around,
-    /// The access control rules. The first one that matches decides.
-    acl: Vec<Located<Acl>> => Around,
+    ..QueryFilters => Around,
     /// The zones that may be transferred, and the clients that may transfer them.
     transfer: Vec<Located<Transfer>> => Around,
     /// The zones to sign and their keys.
     dnssec: Option<Located<Dnssec>> => Around,
-    /// The order of addresses in an answer.
-    loadbalance: Option<Located<LoadBalance>> => Around,
-    /// `minimal`: answers without their authority and additional sections.
-    minimal: Option<Located<()>> => Around,
-    /// The synthesis of IPv6 addresses from IPv4 addresses.
-    dns64: Option<Located<Dns64>> => Around,
-    /// The server identifier returned to clients that request it. An inner `None` means the host
-    /// name.
-    nsid: Option<Located<Option<String>>> => Around,
+    ..ResponseFilters => Around,
     /// The rules for logging queries. The first one that matches the name applies.
     log: Vec<Located<LogRule>> => Around,
     /// The dnstap destinations for queries and responses.
@@ -226,14 +205,7 @@ directives! {
     prometheus: Option<Located<Prometheus>> => Around,
 
     // The directives that answer queries, in this order.
-    /// The answers for `localhost` and related names.
-    local: Option<Located<LocalhostSettings>> => First,
-    /// `any`: answers queries of type ANY with one small record.
-    any: Option<Located<()>> => First,
-    /// The version and authors returned for CHAOS queries.
-    chaos: Option<Located<ChaosSettings>> => First,
-    /// The templates that generate answers from the query, tried in this order.
-    template: Vec<Located<Template>> => First,
+    ..EarlyStages => First,
     /// Names from hosts files.
     hosts: Option<Located<Hosts>> => Fixed,
     /// Names that resolve to the addresses that pass their health checks.
@@ -256,10 +228,7 @@ directives! {
     cache: Option<Located<CacheSettings>> => Fixed,
     /// The forwarding rules, tried in this order.
     forward: Vec<Located<ForwardStanza>> => Fixed,
-    /// Deliberately faulty responses, for testing clients.
-    erratic: Option<Located<ErraticSettings>> => Last,
-    /// `whoami`: answers with the client's address.
-    whoami: Option<Located<()>> => Last,
+    ..LateStages => Last,
 
     // The directives that configure the listener or the process.
     /// Addresses to listen on; empty for every local address.

@@ -157,7 +157,11 @@ impl ServerBlock {
             .forward
             .iter()
             .flat_map(|forward| slice::from_ref(&forward.from).iter().chain(&forward.except));
-        let templates = self.template.iter().flat_map(|template| &template.zones);
+        let templates = self
+            .basic
+            .template
+            .iter()
+            .flat_map(|template| &template.zones);
         self.zones()
             .chain(templates)
             .chain(hosts)

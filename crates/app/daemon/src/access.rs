@@ -4,19 +4,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use portolan_basic::acl::AclRule;
+use portolan_basic::acl::restricts;
 use portolan_config::AllowFrom;
 use portolan_config::ValidatedConfig;
 use portolan_config::{self as config};
+use portolan_corefile::position::Located;
 use portolan_forward::AllowedClients;
 use portolan_forward::NeighborNetworks;
 use portolan_proto::Name;
-use portolan_server::AclRule;
 use portolan_server::Server;
-use portolan_server::restricts;
 use portolan_telemetry::admin::AccessPolicy;
 
 use crate::addresses;
-use crate::pipeline;
 use crate::translate;
 
 /// The console's access rules from the active configuration. Clones share their state.
@@ -30,7 +30,7 @@ struct ConsoleAccessRules {
     clients: AllowedClients,
     /// The `acl` rules of each server block. The console shows all names, so it is closed to
     /// clients that they restrict.
-    acls: Vec<Arc<[AclRule]>>,
+    acls: Vec<Vec<Located<AclRule>>>,
     /// The ranges in `allow_from`, which may read the console regardless of `acls`.
     listed: Vec<ipnet::IpNet>,
     /// The configured addresses of the host, which a server in a container does not have itself.
@@ -56,7 +56,7 @@ impl ConsoleAccess {
             acls: config
                 .blocks
                 .iter()
-                .map(|it| pipeline::acl::rules(it))
+                .map(|it| it.basic.acl.clone())
                 .collect(),
             listed: match allowed {
                 Some(AllowFrom::Local(ranges) | AllowFrom::Networks(ranges)) => ranges.clone(),

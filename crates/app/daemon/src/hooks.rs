@@ -1,6 +1,7 @@
 //! Connects the server's query and error hooks to the `log`, `dnstap` and `errors` directives.
 
 use portolan_config as config;
+use portolan_dnstap::DnstapLogger;
 use portolan_dnstap::DnstapOutputs;
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -21,8 +22,6 @@ use portolan_telemetry::query_log::QueryLogEntry;
 use portolan_telemetry::query_log::QueryLogFormat;
 use portolan_telemetry::query_log::ResponseClass;
 use portolan_telemetry::query_log::ResponseType;
-
-use crate::dnstap::DnstapLogger;
 
 /// The query loggers of a server block, each of which receives every query.
 pub(crate) struct QueryLogs(Vec<Box<dyn QueryLog>>);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_basic::CounterRegistry;
 use portolan_certificates::CertificateWatcher;
 use portolan_dnstap::DnstapOutputs;
 use portolan_forward as forward;
@@ -50,6 +51,8 @@ pub(crate) struct SharedServices {
     pub(crate) certificates: Arc<CertificateWatcher>,
     /// The open `dnstap` outputs.
     pub(crate) dnstap: DnstapOutputs,
+    /// The metrics of the small directives.
+    pub(crate) directive_counters: CounterRegistry,
     /// The metrics of server blocks.
     pub(crate) server_families: portolan_server::Families,
     /// The metrics of blocks without `prometheus`, which only the console shows.
@@ -166,6 +169,7 @@ impl SharedServices {
             table,
             server: Arc::new(server),
             certificates: CertificateWatcher::new(registry, &tasks, &stop)?,
+            directive_counters: CounterRegistry::new(registry),
             dnstap: DnstapOutputs::new(registry, &tasks, &stop)?,
             server_families,
             unexported_families: portolan_server::Families::register(&Registry::new())?,

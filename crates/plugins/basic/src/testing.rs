@@ -2,7 +2,15 @@
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
+use std::path::Path;
 
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::lexer::lex;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::scope::BlockSetup;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::RawProperty;
 use portolan_proto::Class;
 use portolan_proto::Name;
 use portolan_proto::Query;
@@ -10,6 +18,9 @@ use portolan_proto::Rdata;
 use portolan_proto::Rtype;
 use portolan_server::DnsRequest;
 use portolan_server::Transport;
+
+use crate::BasicDirectives;
+use crate::DirectiveGroup;
 
 /// Builds a query as a stub resolver sends it: RD set, no EDNS, ID 7, and the name's case
 /// preserved.
@@ -57,4 +68,63 @@ pub(crate) fn request<'a>(query: &'a Query<'a>) -> DnsRequest<'a> {
         local: SocketAddr::from((Ipv4Addr::LOCALHOST, 54)),
         transport: Transport::Udp,
     }
+}
+
+/// Parses directives as the content of a block for the root zone. Each is on one line, with ` ; `
+/// between its properties. Panics if one is invalid.
+pub(crate) fn parse(text: &str) -> BasicDirectives {
+    try_parse(text).unwrap_or_else(|errors| panic!("{text}\n{errors}"))
+}
+
+/// Checks that directives, written as for [`parse`], are refused with `fragment` in the errors.
+pub(crate) fn assert_refused(text: &str, fragment: &str) {
+    let errors = try_parse(text).expect_err(text);
+    assert!(
+        errors.contains(fragment),
+        "{text}\nlacks {fragment:?}:\n{errors}"
+    );
+}
+
+fn try_parse(text: &str) -> Result<BasicDirectives, String> {
+    let mut sink = Diagnostics::default();
+    let position = SourcePosition::start_of("Corefile");
+    let mut words =
+        |text: &str| RawProperty::from_tokens(lex(&position.file, text, &mut sink)).unwrap();
+    let directives = text.lines().map(|line| {
+        let braces = line
+            .trim()
+            .strip_suffix(" }")
+            .and_then(|it| it.split_once(" { "));
+        let RawProperty { name, arguments } = words(braces.map_or(line, |(head, _)| head));
+        let block = braces.map(|(_, body)| body.split(" ; ").map(&mut words).collect());
+        RawDirective {
+            name,
+            arguments,
+            block,
+        }
+    });
+    let raw = RawBlock {
+        keys: Vec::new(),
+        directives: directives.collect(),
+        position,
+    };
+    let mut setup = BlockSetup {
+        raw: &raw,
+        is_directive: |_| false,
+        zones: &[Name::root()],
+        root: Path::new(""),
+        env: &|_: &str| None,
+        sink: &mut sink,
+    };
+    let mut parsed = BasicDirectives::default();
+    for group in [
+        DirectiveGroup::QueryFilters,
+        DirectiveGroup::ResponseFilters,
+        DirectiveGroup::EarlyStages,
+        DirectiveGroup::LateStages,
+    ] {
+        parsed.read(group, &mut setup);
+    }
+    let result = sink.finish(parsed).map(|(parsed, _)| parsed);
+    result.map_err(|errors| errors.to_string())
 }

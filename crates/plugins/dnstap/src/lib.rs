@@ -1,22 +1,21 @@
-//! Logging of queries and responses to a collector, in dnstap format.
+//! The `dnstap` directive: logging of queries and responses to a collector, in dnstap format.
 //!
-//! A [`DnstapEncoder`] encodes a [`ClientExchange`] as two Protocol Buffers messages, each in a
-//! Frame Streams frame. An [`DnstapOutput`] buffers the frames, and a task writes them to its
-//! [`DnstapDestination`]. Queries never wait for that: frames that do not fit into the buffer are
+//! A [`DnstapLogger`] encodes a query and its response as two Protocol Buffers messages, each in a
+//! Frame Streams frame. One of the [`DnstapOutputs`] buffers the frames, and a task writes them to
+//! its socket or file. Queries never wait for that: frames that do not fit into the buffer are
 //! dropped and counted.
 
 #![forbid(unsafe_code)]
 
+pub mod directive;
 mod file;
 mod frame;
+mod logger;
 mod message;
 mod output;
 mod problems;
 mod socket;
 
-pub use message::ClientExchange;
-pub use message::DnstapEncoder;
-pub use message::SocketProtocol;
-pub use output::DnstapDestination;
-pub use output::DnstapOutput;
+pub use logger::DnstapLogger;
+pub use logger::check;
 pub use output::DnstapOutputs;

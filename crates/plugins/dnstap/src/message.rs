@@ -5,53 +5,40 @@ use std::net::IpAddr;
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
+use portolan_server::Transport;
+
 use crate::frame;
 
 /// An encoder of dnstap messages, with the server metadata that each message carries.
 #[derive(Clone, Debug)]
-pub struct DnstapEncoder {
+pub(crate) struct DnstapEncoder {
     /// Name of the server.
-    pub identity: String,
+    pub(crate) identity: String,
     /// The server's version.
-    pub version: String,
+    pub(crate) version: String,
     /// Free-form text; omitted if empty.
-    pub extra: String,
+    pub(crate) extra: String,
     /// Whether the DNS messages themselves are included.
-    pub full: bool,
+    pub(crate) full: bool,
 }
 
 /// A client's query and its response, as logged by dnstap.
 #[derive(Clone, Copy, Debug)]
-pub struct ClientExchange<'a> {
+pub(crate) struct ClientExchange<'a> {
     /// The client's address.
-    pub client: SocketAddr,
+    pub(crate) client: SocketAddr,
     /// The local address on which the query was received.
-    pub local: SocketAddr,
+    pub(crate) local: SocketAddr,
     /// The transport that the client used.
-    pub protocol: SocketProtocol,
+    pub(crate) transport: Transport,
     /// The query in wire form.
-    pub query: &'a [u8],
+    pub(crate) query: &'a [u8],
     /// The time at which the query arrived.
-    pub query_time: SystemTime,
+    pub(crate) query_time: SystemTime,
     /// The response; empty if there was none.
-    pub response: &'a [u8],
+    pub(crate) response: &'a [u8],
     /// The time at which the response was sent.
-    pub response_time: SystemTime,
-}
-
-/// The client's transport, as `SocketProtocol` in `dnstap.proto`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SocketProtocol {
-    /// UDP.
-    Udp = 1,
-    /// TCP.
-    Tcp = 2,
-    /// DNS over TLS.
-    Tls = 3,
-    /// DNS over HTTPS.
-    Https = 4,
-    /// DNS over QUIC.
-    Quic = 7,
+    pub(crate) response_time: SystemTime,
 }
 
 /// The type of a dnstap message, as `Message.Type` in `dnstap.proto`.
@@ -69,7 +56,7 @@ struct ProtobufWriter(Vec<u8>);
 
 impl DnstapEncoder {
     /// Encodes a frame for the query, and one for the response if there was one.
-    pub fn encode(&self, exchange: &ClientExchange<'_>) -> Vec<u8> {
+    pub(crate) fn encode(&self, exchange: &ClientExchange<'_>) -> Vec<u8> {
         let mut frames = Vec::new();
         let response = (!exchange.response.is_empty()).then_some(DnstapMessageType::Response);
         for kind in [DnstapMessageType::Query].into_iter().chain(response) {
@@ -91,7 +78,7 @@ impl DnstapEncoder {
         let mut message = ProtobufWriter::default();
         message.number(1, kind as u64);
         message.number(2, if client.is_ipv4() { 1 } else { 2 });
-        message.number(3, exchange.protocol as u64);
+        message.number(3, socket_protocol(exchange.transport));
         message.address(4, client.ip());
         message.number(6, client.port().into());
         // A message has one address family, and behind a proxy the client's may differ from ours.
@@ -109,6 +96,17 @@ impl DnstapEncoder {
             DnstapMessageType::Response => message.octets(14, exchange.response),
         }
         message
+    }
+}
+
+/// Returns the number of a transport in `SocketProtocol` of `dnstap.proto`.
+fn socket_protocol(transport: Transport) -> u64 {
+    match transport {
+        Transport::Udp => 1,
+        Transport::Tcp => 2,
+        Transport::Tls => 3,
+        Transport::Https => 4,
+        Transport::Quic => 7,
     }
 }
 

@@ -44,7 +44,7 @@ pub struct DnstapOutputs {
 
 /// A handle for queueing dnstap frames to one destination. Dropping it ends the stream.
 #[derive(Debug)]
-pub struct DnstapOutput {
+pub(crate) struct DnstapOutput {
     buffer: Arc<FrameBuffer>,
     /// Stops the writer task when dropped.
     _stop: DropGuard,
@@ -52,7 +52,7 @@ pub struct DnstapOutput {
 
 /// The socket or file that dnstap frames are written to.
 #[derive(Clone, Debug)]
-pub enum DnstapDestination {
+pub(crate) enum DnstapDestination {
     /// A collector that listens on a socket.
     Socket(ServerEndpoint),
     /// A file.
@@ -119,7 +119,7 @@ impl DnstapOutputs {
     /// # Errors
     ///
     /// Fails if the file cannot be opened.
-    pub fn open(
+    pub(crate) fn open(
         &mut self,
         name: &str,
         destination: DnstapDestination,
@@ -159,7 +159,7 @@ impl DnstapOutputs {
 impl DnstapOutput {
     /// Queues the frames of one exchange. They are dropped if the buffer would exceed `capacity`
     /// bytes.
-    pub fn send(&self, frames: &[u8], capacity: usize) {
+    pub(crate) fn send(&self, frames: &[u8], capacity: usize) {
         let mut batch = self.buffer.lock();
         if batch.frames.len() + frames.len() > capacity {
             return self.buffer.dropped.inc();

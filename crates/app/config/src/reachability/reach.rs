@@ -10,6 +10,10 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use portolan_basic::rewrite::NameMatch;
+use portolan_basic::rewrite::NameRewrite;
+use portolan_basic::rewrite::RewriteAction;
+use portolan_basic::template::Template;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::position::Located;
 use portolan_corefile::position::SourcePosition;
@@ -24,9 +28,6 @@ use super::reached;
 use crate::directive::DirectiveOccurrence;
 use crate::directive::ServerBlock;
 use crate::directive::forward::ForwardStanza;
-use crate::directive::rewrite::NameMatchKind;
-use crate::directive::rewrite::RewriteAction;
-use crate::directive::template::Template;
 
 /// The number of zones and directives above which a block is too large for sampling.
 const MAX_SAMPLED: usize = 500;
@@ -71,7 +72,7 @@ impl<'a> ReachabilityModel<'a> {
     /// Collects the local stages and the samples of a block. `everywhere` is the root zone.
     pub(super) fn new(block: &'a ServerBlock, everywhere: &'a [Name]) -> Self {
         let locals = local_stages(block, everywhere);
-        let size = block.mentioned_zones().count() + block.rewrite.len() + locals.len();
+        let size = block.mentioned_zones().count() + block.basic.rewrite.len() + locals.len();
         if size > MAX_SAMPLED {
             // Iterate in reverse, because the last of equal keys wins.
             let forwards = block.forward.iter().enumerate().rev();
@@ -93,9 +94,10 @@ impl<'a> ReachabilityModel<'a> {
             block.mentioned_zones().filter(is_routed).cloned().collect();
         // A rewritten query stays in its block, whatever its new name is.
         for target in block
+            .basic
             .rewrite
             .iter()
-            .filter_map(|it| rewrite_target(&it.step))
+            .filter_map(|it| rewrite_target(&it.action))
         {
             let below = block
                 .mentioned_zones()
@@ -289,10 +291,10 @@ impl<'a> ReachabilityModel<'a> {
 
     /// Returns the template that ends every query for a name, if there is one.
     fn final_template(&self, name: &Name) -> Option<&'a Located<Template>> {
-        let templates = &self.block.template;
+        let templates = &self.block.basic.template;
         // The target of an alias is looked up in the later stages.
         let mut records = templates.iter().flat_map(|template| &template.records);
-        if records.any(|(_, text)| text.to_ascii_uppercase().contains("CNAME")) {
+        if records.any(|record| record.text.to_ascii_uppercase().contains("CNAME")) {
             return None;
         }
         templates.iter().find(|template| {
@@ -451,15 +453,15 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
 }
 
 /// Returns a zone that contains every name that a rule can put in place of the query name.
-fn rewrite_target(step: &RewriteAction) -> Option<Name> {
-    let RewriteAction::Name { from, to, .. } = step else {
+fn rewrite_target(action: &RewriteAction) -> Option<Name> {
+    let RewriteAction::Name(NameRewrite { from, to, .. }) = action else {
         return None;
     };
-    let zone = match from.kind {
-        NameMatchKind::Exact => to.as_str(),
+    let zone = match from {
+        NameMatch::Exact(_) => to.as_str(),
         // The first label of a suffix may continue a label of the query name.
-        NameMatchKind::Suffix => to.split_once('.').map_or(".", |(_, rest)| rest),
-        NameMatchKind::Prefix | NameMatchKind::Substring | NameMatchKind::Regex => ".",
+        NameMatch::Suffix(_) => to.split_once('.').map_or(".", |(_, rest)| rest),
+        NameMatch::Prefix(_) | NameMatch::Substring(_) | NameMatch::Pattern(_) => ".",
     };
     Some(zone.parse().unwrap_or_else(|_| Name::root()))
 }

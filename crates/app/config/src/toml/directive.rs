@@ -1,11 +1,6 @@
 //! Translates a directive's TOML table to Corefile tokens, following the directive's declared
 //! syntax.
 
-use toml::de::DeTable;
-use toml::de::DeValue;
-
-use crate::toml::source::TomlNode;
-use crate::toml::source::TomlSource;
 use portolan_corefile::form::ArgumentFallback;
 use portolan_corefile::form::ArgumentForm;
 use portolan_corefile::form::ArgumentKind;
@@ -16,6 +11,11 @@ use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::token::RawProperty as Line;
 use portolan_corefile::token::Token;
+use toml::de::DeTable;
+use toml::de::DeValue;
+
+use crate::toml::source::TomlNode;
+use crate::toml::source::TomlSource;
 
 /// A builder that translates a TOML table into a Corefile directive.
 struct DirectiveBuilder<'d, 's, 'a> {
@@ -310,15 +310,16 @@ impl DirectiveBuilder<'_, '_, '_> {
 
 #[cfg(test)]
 mod tests {
+    use portolan_corefile::form::TomlShape;
+
     use super::*;
     use crate::directive::FORMS;
-    use portolan_corefile::form::TomlShape;
 
     #[test]
     fn every_key_is_documented_in_the_toml_reference() {
         // Tests run in the directory of their crate.
         let page = std::fs::read_to_string("../../../docs/reference/toml.md").expect("the page");
-        for form in FORMS {
+        for form in FORMS.iter() {
             let parts = form
                 .properties
                 .iter()

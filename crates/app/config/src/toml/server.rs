@@ -1,5 +1,11 @@
 //! Translates the `[[server]]` tables of a TOML file to Corefile server blocks.
 
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::token::RawBlock;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::zone::ZoneSpec;
 use toml::Spanned;
 use toml::de::DeTable;
 use toml::de::DeValue;
@@ -10,12 +16,6 @@ use crate::toml::directive;
 use crate::toml::shape;
 use crate::toml::source::TomlNode;
 use crate::toml::source::TomlSource;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
-use portolan_corefile::zone::ZoneSpec;
 
 /// Translates one `[[server]]` table. Returns `None` if it is not a table or has no `zones` key.
 pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<RawBlock> {
@@ -25,7 +25,7 @@ pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<
     };
     directive::check_keys(&shape::keys(), server, source);
     let mut directives = Vec::new();
-    for form in FORMS {
+    for form in FORMS.iter() {
         if form.shape == TomlShape::Arguments {
             directives.extend(arguments(form, server, source));
         } else if let Some((key, node)) = server.get_key_value(form.name())

@@ -1,10 +1,10 @@
 //! Checks that the responses signed by a server block can be validated.
 
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::Diagnostics;
 use portolan_proto::Name;
 
 use crate::directive::ServerBlock;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
 
 impl ServerBlock {
     /// Returns whether the block serves a zone with this apex, or would if `auto` found its file.
@@ -66,7 +66,7 @@ pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {
             sink.error(ConfigError::plugin("dnssec", position, message));
         }
     }
-    for template in &block.template {
+    for template in &block.basic.template {
         let mut signed = block.configured_zones().filter(|zone| dnssec.covers(zone));
         let overlaps = |zone: &&Name| {
             template

@@ -1,7 +1,7 @@
 //! Tests that input accepted by CoreDNS is accepted here, with a warning if it is suspicious.
 
-use portolan_config::AnswerRule;
-use portolan_config::RewriteAction;
+use portolan_basic::rewrite::NameSubstitution;
+use portolan_basic::rewrite::RewriteAction;
 
 use crate::convert::round_trip;
 use crate::support::assert_refused;
@@ -311,7 +311,7 @@ fn suspicious_values_are_kept_with_a_warning() {
 #[test]
 fn a_long_nsid_is_truncated_at_a_character_boundary() {
     let written = format!("nsid a{}", "é".repeat(100));
-    let name = stanza(&written).nsid.expect("it is written").value;
+    let name = stanza(&written).basic.nsid.expect("it is written").value;
     assert_eq!(name, Some(format!("a{}", "é".repeat(63))));
     assert_warns(&written, 2, "only its first 128 bytes");
 }
@@ -326,17 +326,16 @@ fn an_empty_hosts_file_name_does_not_select_the_default() {
 fn one_answer_may_be_followed_by_several_rules() {
     let written = "rewrite stop { name regex (.*)a {1}b ; answer name (.*)b {1}a ; \
                    value (.*)c {1}a ; name (.*)d {1}a ; auto }";
-    let RewriteAction::Name { answers, .. } = stanza(written).rewrite.remove(0).value.step else {
+    let RewriteAction::Name(rule) = stanza(written).basic.rewrite.remove(0).value.action else {
         panic!("it is a rule about names");
     };
-    let to = || "{1}a".to_owned();
-    let expected = [
-        AnswerRule::Name("(.*)b".to_owned(), to()),
-        AnswerRule::Value("(.*)c".to_owned(), to()),
-        AnswerRule::Name("(.*)d".to_owned(), to()),
-        AnswerRule::Auto,
-    ];
-    assert_eq!(answers, expected);
+    let texts = |rules: &[NameSubstitution]| -> Vec<String> {
+        let text = |it: &NameSubstitution| format!("{} {}", it.pattern.as_str(), it.to);
+        rules.iter().map(text).collect()
+    };
+    assert_eq!(texts(&rule.owners), ["(.*)b {1}a", "(.*)d {1}a"]);
+    assert_eq!(texts(&rule.targets), ["(.*)c {1}a"]);
+    assert!(rule.reverts);
     assert_converts(written);
 }
 

@@ -45,7 +45,7 @@ fn files_are_relative_to_the_file_that_imports_them() {
     ]);
     let loaded = load(directory.path()).expect("accepted");
     let block = loaded.config.blocks.first().expect("a block");
-    assert!(block.whoami.is_some());
+    assert!(block.basic.whoami.is_some());
     assert_eq!(block.log.len(), 1);
     let file = directory.path().join("inc/deeper/one.conf");
     assert_eq!(

@@ -295,3 +295,11 @@ fn a_file_may_be_saved_in_any_encoding_and_with_any_line_ends() {
     let loaded = load(&format!("import {}", path.display())).expect("accepted");
     assert_eq!(loaded.config.blocks.len(), 1);
 }
+
+#[test]
+fn a_comma_between_the_types_of_an_acl_is_removed() {
+    assert_eq!(
+        stanza("acl { filter type AAAA, HTTPS }"),
+        stanza("acl { filter type AAAA HTTPS }")
+    );
+}

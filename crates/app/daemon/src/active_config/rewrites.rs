@@ -1,14 +1,14 @@
 //! Finds the query names that `rewrite` may turn into a given name.
 
-use portolan_config::NameMatchKind;
-use portolan_config::RewriteAction;
+use portolan_basic::rewrite::NameMatch;
+use portolan_basic::rewrite::NameRewrite;
+use portolan_basic::rewrite::RewriteAction;
 use portolan_config::ServerBlock;
 use portolan_proto::Name;
 
 /// The rules of a block that change the query name.
 pub(super) struct NameRewrites {
-    /// The kind, the pattern and the replacement of each rule.
-    rules: Vec<(NameMatchKind, String, String)>,
+    rules: Vec<NameRewrite>,
     /// Whether each rewritten name is the result of one rule that can be reversed.
     is_reversible: bool,
 }
@@ -18,13 +18,15 @@ impl NameRewrites {
     pub(super) fn from_block(block: &ServerBlock) -> Option<Self> {
         let (mut rules, mut is_reversible) = (Vec::new(), true);
         let mut may_chain = false;
-        for rule in &block.rewrite {
-            if let RewriteAction::Name { from, to, .. } = &rule.step {
-                let is_pattern =
-                    matches!(from.kind, NameMatchKind::Substring | NameMatchKind::Regex);
+        for rule in &block.basic.rewrite {
+            if let RewriteAction::Name(rewrite) = &rule.action {
+                let is_pattern = matches!(
+                    rewrite.from,
+                    NameMatch::Substring(_) | NameMatch::Pattern(_)
+                );
                 is_reversible &= !is_pattern && !may_chain;
                 may_chain |= rule.continues;
-                rules.push((from.kind, from.text.clone(), to.clone()));
+                rules.push(rewrite.clone());
             }
         }
         (!rules.is_empty()).then_some(Self {
@@ -36,20 +38,24 @@ impl NameRewrites {
     /// Returns the query names that may be rewritten to `name`, or `None` if they cannot be listed.
     pub(super) fn sources(&self, name: &Name) -> Option<Vec<Name>> {
         let text = name.to_string();
-        let sources = self.rules.iter().filter_map(|(kind, from, to)| {
-            let source = match kind {
-                NameMatchKind::Prefix => format!("{from}{}", text.strip_prefix(to)?),
-                NameMatchKind::Suffix => format!("{}{from}", text.strip_suffix(to)?),
-                _ => (text == *to).then(|| from.clone())?,
-            };
-            source.parse().ok()
-        });
+        let sources = self
+            .rules
+            .iter()
+            .filter_map(|NameRewrite { from, to, .. }| {
+                let source = match from {
+                    NameMatch::Prefix(from) => format!("{from}{}", text.strip_prefix(to)?),
+                    NameMatch::Suffix(from) => format!("{}{from}", text.strip_suffix(to)?),
+                    NameMatch::Exact(from) => (text == *to).then(|| from.clone())?,
+                    NameMatch::Substring(_) | NameMatch::Pattern(_) => return None,
+                };
+                source.parse().ok()
+            });
         self.is_reversible.then(|| sources.collect())
     }
 
     /// Returns the replacements that are names.
     pub(super) fn targets(&self) -> impl Iterator<Item = Name> {
         let rules = self.rules.iter();
-        rules.filter_map(|(.., to)| to.trim_start_matches('.').parse().ok())
+        rules.filter_map(|rule| rule.to.trim_start_matches('.').parse().ok())
     }
 }

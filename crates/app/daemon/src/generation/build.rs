@@ -8,6 +8,7 @@ use portolan_config as config;
 use portolan_config::Scheme;
 use portolan_config::ServerBlock;
 use portolan_config::ValidatedConfig;
+use portolan_corefile::location::ConfigLocation;
 use portolan_forward::PreviousStanzas;
 use portolan_forward::Resolver;
 use portolan_proto::Name;
@@ -40,7 +41,6 @@ use crate::pipeline::ZoneContext;
 use crate::publish;
 use crate::services::SharedServices;
 use crate::translate;
-use portolan_corefile::location::ConfigLocation;
 
 /// The builder of a new generation.
 pub(super) struct GenerationBuilder<'a> {
@@ -132,7 +132,7 @@ impl<'a> GenerationBuilder<'a> {
         let publishers = publish::plan(block, &sources);
         self.next.publishers.extend(publishers);
         let resolver = self.resolver(block).await?;
-        let families = &self.parts.server_families;
+        let counters = &self.parts.directive_counters;
         let zone_context = ZoneContext {
             zones: &self.parts.zones,
             transfers: &self.parts.transfers,
@@ -151,7 +151,7 @@ impl<'a> GenerationBuilder<'a> {
         };
         let (tasks, stop) = (&self.parts.tasks, &self.next.stop);
         let pipeline =
-            BlockPipeline::new(block, families, &zone_context, names, tasks, stop).await?;
+            BlockPipeline::new(block, counters, &zone_context, names, tasks, stop).await?;
         let errors = block
             .errors
             .as_ref()
@@ -184,13 +184,15 @@ impl<'a> GenerationBuilder<'a> {
                 }
                 let built = Arc::new(RuntimeBlock::new(BlockComponents {
                     view: pipeline.view.clone(),
-                    query_filters: pipeline.query_filters(&label),
-                    early_stages: self.listeners.with_discovery(&names, &pipeline.first),
+                    query_filters: pipeline.handlers.query_filters(&label),
+                    early_stages: self
+                        .listeners
+                        .with_discovery(&names, &pipeline.handlers.early_stages),
                     local: local.layers.clone(),
                     zones: pipeline.zones.clone(),
                     resolver: resolver.clone(),
-                    late_stages: pipeline.last.clone(),
-                    response_filters: pipeline.response_filters(&label),
+                    late_stages: pipeline.handlers.late_stages.clone(),
+                    response_filters: pipeline.handlers.response_filters(&label),
                     query_timeout: pipeline.query_timeout,
                     tsig: pipeline.tsig.clone(),
                     transfers: pipeline.transfers.clone(),

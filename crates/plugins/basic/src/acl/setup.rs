@@ -126,3 +126,63 @@ impl AclAction {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::Rtype;
+
+    use super::*;
+    use crate::testing::assert_refused;
+    use crate::testing::parse;
+
+    #[test]
+    fn acl_has_actions_types_and_networks() {
+        let block = parse(
+            "acl a.org { allow net 192.0.2.0/24 2001:db8::1 ; filter type AAAA HTTPS ; block type ANY net * ; drop }",
+        );
+        let rule = &block.acl.first().expect("a rule").value;
+        assert_eq!(rule.zones, ["a.org".parse().expect("a name")]);
+        let found: Vec<_> = rule
+            .policies
+            .iter()
+            .map(|policy| {
+                let networks = policy.networks.iter().map(ToString::to_string);
+                let networks = networks.collect::<Vec<_>>().join(" ");
+                (policy.action, policy.types.clone(), networks)
+            })
+            .collect();
+        let networks = "192.0.2.0/24 2001:db8::1/128".to_owned();
+        assert_eq!(
+            found,
+            [
+                (AclAction::Allow, vec![], networks),
+                (
+                    AclAction::Filter,
+                    vec![Rtype::AAAA, Rtype::HTTPS],
+                    String::new()
+                ),
+                (AclAction::Block, vec![Rtype::ANY], String::new()),
+                (AclAction::Drop, vec![], String::new()),
+            ]
+        );
+    }
+
+    #[test]
+    fn errors_include_a_remedy() {
+        for (text, fragment) in [
+            (
+                "acl { permit net 192.0.2.1 }",
+                "unexpected token \"permit\"; expect 'allow', 'block', 'filter' or 'drop'",
+            ),
+            ("acl { block net }", "no token specified in \"net\" section"),
+            (
+                "acl { block net 300.0.0.0/8 }",
+                "illegal CIDR notation \"300.0.0.0/8\"",
+            ),
+            ("acl { block type NONE }", "invalid RR type NONE"),
+            ("acl { block 192.0.2.1 }", "expect 'type' or 'net'"),
+        ] {
+            assert_refused(text, fragment);
+        }
+    }
+}

@@ -74,3 +74,26 @@ fn well_known() -> Ipv6Net {
     let address = Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0, 0);
     Ipv6Net::new_assert(address, 96)
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::assert_refused;
+    use crate::testing::parse;
+
+    #[test]
+    fn dns64_has_a_prefix_of_whole_octets() {
+        let dns64 = |text| parse(text).dns64.expect("dns64").value;
+        assert_eq!(dns64("dns64").prefix.to_string(), "64:ff9b::/96");
+        // CoreDNS silently ignores the braces after a prefix.
+        let both = dns64("dns64 2001:db8::7/64 { allow_ipv4 ; translate_all }");
+        assert_eq!(both.prefix.to_string(), "2001:db8::/64");
+        assert!(both.allow_ipv4 && both.translate_all);
+        for (text, message) in [
+            ("dns64 10.0.0.0/8", "invalid CIDR address: 10.0.0.0/8"),
+            ("dns64 { prefix 2001:db8::/33 }", "invalid prefix length 33"),
+            ("dns64 64:ff9b::/96 x", "too many arguments"),
+        ] {
+            assert_refused(text, message);
+        }
+    }
+}

@@ -67,3 +67,23 @@ const DEFAULT_AMOUNT: u32 = 2;
 
 /// The maximum delay. No client waits longer, and delayed responses hold resources.
 const MAX_DELAY: Duration = Duration::from_secs(60);
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::assert_refused;
+    use crate::testing::parse;
+
+    #[test]
+    fn erratic_drops_only_if_no_other_behavior_is_configured() {
+        let erratic = |text| parse(text).erratic.expect("erratic").value;
+        let amounts = |text| {
+            let erratic = erratic(text);
+            (erratic.drop, erratic.truncate, erratic.delay)
+        };
+        assert_eq!(amounts("erratic"), (2, 0, 0));
+        assert_eq!(amounts("erratic { delay }"), (0, 0, 2));
+        assert_eq!(amounts("erratic { drop 3 ; truncate 1 }"), (3, 1, 0));
+        assert_eq!(erratic("erratic { delay 3 20ms }").duration.as_millis(), 20);
+        assert_refused("erratic { drop -1 }", "can't be negative");
+    }
+}

@@ -237,3 +237,82 @@ fn normalize_name(text: &str) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::Rtype;
+
+    use super::*;
+    use crate::testing::assert_refused;
+    use crate::testing::parse;
+
+    #[test]
+    fn rewrite_has_rules_in_order() {
+        let block = parse(
+            "rewrite continue ttl suffix .A.org 30- \n rewrite name regex ^(.+)\\.b\\.$ {1}.C.org answer auto answer value x y \n \
+         rewrite stop { rcode a.org 2 NXDOMAIN } \n rewrite type SPF TXT \n rewrite name prefix d",
+        );
+        let rules: Vec<_> = block.rewrite.iter().map(|rule| &rule.value).collect();
+        let continues: Vec<bool> = rules.iter().map(|rule| rule.continues).collect();
+        assert_eq!(continues, [true, false, false, false, false]);
+        let RewriteAction::Ttl(names, range) = &rules[0].action else {
+            panic!("{:?}", rules[0]);
+        };
+        assert_eq!((range.min, range.max), (30, 0x7fff_ffff));
+        assert_eq!(*names, NameMatch::Suffix(".a.org.".to_owned()));
+        let RewriteAction::Name(rule) = &rules[1].action else {
+            panic!("{:?}", rules[1]);
+        };
+        assert!(matches!(&rule.from, NameMatch::Pattern(it) if it.as_str() == r"^(.+)\.b\.$"));
+        assert_eq!(rule.to, "{1}.c.org");
+        assert!(rule.reverts && rule.owners.is_empty());
+        let targets = rule.targets.iter().map(|it| (it.pattern.as_str(), &*it.to));
+        assert_eq!(targets.collect::<Vec<_>>(), [("x", "y")]);
+        let RewriteAction::Rcode(_, Rcode::SERVFAIL, Rcode::NXDOMAIN) = &rules[2].action else {
+            panic!("{:?}", rules[2]);
+        };
+        assert_eq!(rules[3].action, RewriteAction::Type(Rtype::SPF, Rtype::TXT));
+        // A name may equal the keyword of a match kind.
+        let RewriteAction::Name(rule) = &rules[4].action else {
+            panic!("{:?}", rules[4]);
+        };
+        assert_eq!(rule.from, NameMatch::Exact("prefix.".to_owned()));
+    }
+
+    #[test]
+    fn errors_include_a_remedy() {
+        for (text, fragment) in [
+            ("rewrite nme a b", "invalid rule type \"nme\""),
+            (
+                "rewrite edns0 local set x 2",
+                "invalid option code \"x\": write a number up to 65535 or 0xffff",
+            ),
+            ("rewrite edns0 local set 1 0x7", "invalid data \"0x7\""),
+            (
+                "rewrite edns0 local set 1 {a/b}",
+                "unsupported variable name",
+            ),
+            ("rewrite edns0 local put 1 2", "invalid action: \"put\""),
+            (
+                "rewrite edns0 subnet set 33 0",
+                "invalid length \"33\": write 0 to 32",
+            ),
+            (
+                "rewrite edns0 cookie set",
+                "invalid rule type \"cookie\" (valid: local, nsid, subnet)",
+            ),
+            ("rewrite edns0 nsid set 7", "too many arguments"),
+            ("rewrite cname a", "an argument is missing"),
+            (
+                "rewrite name regex ^(a) {2}",
+                "there is no group {2}: the expression has 1",
+            ),
+            ("rewrite name regex (a b", "error parsing regexp"),
+            ("rewrite ttl a 9-3", "invalid TTL \"9-3\""),
+            ("rewrite name a", "an argument is missing"),
+            ("rewrite type A NONE", "invalid type \"NONE\""),
+        ] {
+            assert_refused(text, fragment);
+        }
+    }
+}

@@ -178,3 +178,54 @@ fn compile_record(
         )
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::assert_refused;
+    use crate::testing::parse;
+
+    #[test]
+    fn template_has_records_in_quotes() {
+        let block = parse(
+            "template ANY A a.org { match ^x ^y ; answer \"{{ .Name }} 60 IN A 192.0.2.1\" ; authority \"a. 1 IN NS b.\" ; rcode NXDOMAIN ; \
+         ederror 15 \"no, thanks\" ; fallthrough }",
+        );
+        let template = &block.template.first().expect("a template").value;
+        assert_eq!((template.class, template.rtype), (None, Some(Rtype::A)));
+        let patterns: Vec<&str> = template.patterns.iter().map(|it| it.as_str()).collect();
+        assert_eq!(patterns, ["^x", "^y"]);
+        let sections: Vec<Section> = template
+            .records
+            .iter()
+            .map(|record| record.section)
+            .collect();
+        assert_eq!(sections, [Section::Answer, Section::Authority]);
+        assert_eq!(template.rcode, Rcode::NXDOMAIN);
+        assert_eq!(template.ederror, Some((Ede(15), "no, thanks".to_owned())));
+        assert!(template.fallthrough.is_some());
+        let block = parse("template IN ANY");
+        let template = &block.template.first().expect("a template").value;
+        assert_eq!((template.class, template.rtype), (Some(Class::IN), None));
+    }
+
+    #[test]
+    fn errors_include_a_remedy() {
+        for (text, fragment) in [
+            ("template X A", "invalid query class X"),
+            ("template IN FOO", "invalid RR class FOO"),
+            (
+                "template IN A { answer a }",
+                "put the whole record into quotes",
+            ),
+            (
+                "template IN A { answer \"a {{ .Name\" }",
+                "could not compile template",
+            ),
+            ("template IN A { match (a }", "error parsing regexp"),
+            ("template IN A { var a b }", "'var' is not supported"),
+        ] {
+            assert_refused(text, fragment);
+        }
+    }
+}

@@ -17,20 +17,20 @@ use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::words::parse_integer;
 
-pub(crate) const FORM: DirectiveForm =
-    DirectiveForm::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
-        .shaped(TomlShape::Tables)
-        .arguments(&[
-            ArgumentForm::word("endpoint"),
-            ArgumentForm::flag("full"),
-            ArgumentForm::word("buffer").or(ArgumentFallback::Default("1")),
-            ArgumentForm::word("queue"),
-        ])
-        .properties(&[
-            PropertyForm::word("identity TEXT"),
-            PropertyForm::word("version TEXT"),
-            PropertyForm::word("extra TEXT"),
-        ]);
+/// The syntax of the `dnstap` directive.
+pub const FORM: DirectiveForm = DirectiveForm::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")
+    .shaped(TomlShape::Tables)
+    .arguments(&[
+        ArgumentForm::word("endpoint"),
+        ArgumentForm::flag("full"),
+        ArgumentForm::word("buffer").or(ArgumentFallback::Default("1")),
+        ArgumentForm::word("queue"),
+    ])
+    .properties(&[
+        PropertyForm::word("identity TEXT"),
+        PropertyForm::word("version TEXT"),
+        PropertyForm::word("extra TEXT"),
+    ]);
 
 /// The settings of a `dnstap` directive: the destination and the content of its messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,17 +62,16 @@ pub enum DnstapEndpoint {
     File(PathBuf),
 }
 
-pub(crate) fn setup(
-    scope: &mut DirectiveScope<'_>,
-    written: &[&RawDirective],
-) -> Vec<Located<Dnstap>> {
+/// Parses the `dnstap` directives of a server block.
+pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<Located<Dnstap>> {
     written
         .iter()
         .filter_map(|directive| read(scope, directive))
         .collect()
 }
 
-pub(crate) fn note(dnstap: &Dnstap) -> String {
+/// Describes the directive's effect on queries in one line.
+pub fn note(dnstap: &Dnstap) -> String {
     format!("logs queries to {}", dnstap.endpoint)
 }
 
