@@ -5,7 +5,7 @@
 
 #[path = "../checks/query.rs"]
 mod query;
-#[path = "../../crates/core/server/src/https/request.rs"]
+#[path = "../../crates/core/server/src/listen/https/request.rs"]
 mod request;
 
 use hyper::Request;

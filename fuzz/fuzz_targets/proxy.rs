@@ -3,7 +3,7 @@
 
 #![no_main]
 
-#[path = "../../crates/core/server/src/proxyproto/header.rs"]
+#[path = "../../crates/core/server/src/listen/proxyproto/header.rs"]
 mod header;
 
 use header::Header;

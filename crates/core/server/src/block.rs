@@ -1,6 +1,11 @@
 //! The runtime form of a server block, and the selection of the block for a query.
 
 pub(crate) mod access;
+pub(crate) mod refused_clients;
+pub(crate) mod routing;
+pub(crate) mod startup;
+pub(crate) mod tsig;
+pub(crate) mod view;
 
 use std::fmt;
 use std::net::IpAddr;
@@ -34,7 +39,7 @@ use crate::TransferHandler;
 use crate::TsigPolicy;
 use crate::ViewConditions;
 use crate::metrics::BlockMetrics;
-use crate::writer::UDP_PAYLOAD;
+use crate::pipeline::writer::UDP_PAYLOAD;
 
 /// The components of a server block, in the order in which they process a query.
 #[derive(Debug, Default)]

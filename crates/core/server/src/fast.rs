@@ -8,7 +8,7 @@
 //! Queries that arrived together are first parsed together ([`FastPathContext::read`]), so that the
 //! memory accesses of their table lookups overlap.
 //!
-//! [`handle`]: crate::handle::handle
+//! [`handle`]: crate::pipeline::handle::handle
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
@@ -32,11 +32,11 @@ use crate::local;
 use crate::local::ChainEnd;
 use crate::local::LocalLayer;
 use crate::local::LocalLookup;
-use crate::received::ServerState;
-use crate::tally::QuerySample;
-use crate::tally::WorkerMetrics;
-use crate::writer::NegativeSoaParams;
-use crate::writer::UDP_PAYLOAD;
+use crate::metrics::tally::QuerySample;
+use crate::metrics::tally::WorkerMetrics;
+use crate::pipeline::received::ServerState;
+use crate::pipeline::writer::NegativeSoaParams;
+use crate::pipeline::writer::UDP_PAYLOAD;
 
 /// Buffers that a UDP worker reuses from one batch to the next.
 pub(crate) struct WorkerScratch {

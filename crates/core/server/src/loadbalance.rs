@@ -14,7 +14,7 @@ use rand::RngExt as _;
 
 use crate::DnsRequest;
 use crate::ResponseFilter;
-use crate::rotation::RotationCounters;
+use crate::local::rotation::RotationCounters;
 
 /// A response filter that reorders addresses by round robin or by weight.
 #[derive(Debug, Default)]

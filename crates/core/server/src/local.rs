@@ -1,5 +1,9 @@
 //! Lookup of local names in the record table, layer by layer.
 
+pub(crate) mod networks;
+pub(crate) mod rotation;
+pub(crate) mod ttl_limit;
+
 use std::net::IpAddr;
 
 use portolan_proto::Name;
@@ -15,7 +19,7 @@ use portolan_table::NameEntries;
 use portolan_table::TableSnapshot;
 
 use crate::ClientNetworks;
-use crate::networks::is_address_type;
+use crate::local::networks::is_address_type;
 
 /// One layer of the record table, with the settings by which a server block answers from it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,10 @@
 //! The server's Prometheus metrics, with the names and labels that CoreDNS uses.
 
 pub(crate) mod acl;
+pub(crate) mod histogram;
 pub(crate) mod listeners;
+pub(crate) mod tally;
+pub(crate) mod top_names;
 pub(crate) mod totals;
 
 use std::net::IpAddr;
@@ -20,10 +23,9 @@ use prometheus::Registry;
 
 use crate::QueryEvent;
 use crate::Transport;
-use crate::histogram;
-use crate::histogram::HistogramScale;
-use crate::histogram::IntHistogram;
-use crate::histogram::IntHistogramVec;
+use crate::metrics::histogram::HistogramScale;
+use crate::metrics::histogram::IntHistogram;
+use crate::metrics::histogram::IntHistogramVec;
 
 /// The Prometheus metric families of the server.
 #[derive(Clone, Debug)]

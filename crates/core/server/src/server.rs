@@ -29,19 +29,19 @@ use crate::QueryTrace;
 use crate::SocketOptions;
 use crate::TraceRequest;
 use crate::clock::now;
-use crate::connection::ListenerContext;
-use crate::connections::ConnectionRegistry;
-use crate::handshakes::HandshakeLimiter;
-use crate::listen::ListenerSockets;
-use crate::problems;
-use crate::queries::QueryRunner;
-use crate::quic;
-use crate::received::ServerState;
-use crate::rotation::RotationCounters;
-use crate::tcp;
-use crate::top_names::TopNames;
+use crate::listen::address::ListenerSockets;
+use crate::listen::connection::ListenerContext;
+use crate::listen::connections::ConnectionRegistry;
+use crate::listen::handshakes::HandshakeLimiter;
+use crate::listen::problems;
+use crate::listen::quic;
+use crate::listen::tcp;
+use crate::listen::udp::UdpWorker;
+use crate::local::rotation::RotationCounters;
+use crate::metrics::top_names::TopNames;
+use crate::pipeline::queries::QueryRunner;
+use crate::pipeline::received::ServerState;
 use crate::trace;
-use crate::udp::UdpWorker;
 
 /// The running DNS server: its listeners and their shared state.
 ///

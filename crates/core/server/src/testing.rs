@@ -31,12 +31,12 @@ use crate::RuntimeBlock;
 use crate::Transport;
 use crate::UnknownNameAction;
 use crate::clock::now;
-use crate::handle;
-use crate::handle::HandleResult;
-use crate::received::ReceivedMessage;
-use crate::received::ServerState;
-use crate::rotation::RotationCounters;
-use crate::top_names::TopNames;
+use crate::local::rotation::RotationCounters;
+use crate::metrics::top_names::TopNames;
+use crate::pipeline::handle;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
 
 /// An error log that records each report as a line of text.
 #[derive(Debug, Default)]

@@ -43,14 +43,14 @@ use crate::ListenerRouting;
 use crate::RuntimeBlock;
 use crate::Transport;
 use crate::clock::now;
-use crate::outcome::QueryOutcome;
-use crate::pending::PendingQuery;
+use crate::local::rotation::RotationCounters;
+use crate::metrics::top_names::TopNames;
 use crate::pipeline;
-use crate::received::ReceivedMessage;
-use crate::received::ServerState;
-use crate::rotation::RotationCounters;
-use crate::stages;
-use crate::top_names::TopNames;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
+use crate::pipeline::stages;
 
 /// A query to trace, with the client address to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]

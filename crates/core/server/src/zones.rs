@@ -1,5 +1,9 @@
 //! The stage that answers from zones.
 
+pub(crate) mod served;
+pub(crate) mod signing;
+pub(crate) mod transfer;
+
 use std::sync::Arc;
 
 use portolan_proto::Class;

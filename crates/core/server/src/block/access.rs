@@ -22,7 +22,7 @@ use super::RuntimeBlock;
 use super::ZoneRoutes;
 use super::route_query;
 use crate::DnsRequest;
-use crate::aliases::covered_type;
+use crate::pipeline::aliases::covered_type;
 
 /// The access rules of all server blocks of a listener.
 #[derive(Debug)]

@@ -21,13 +21,14 @@ use crate::Fallthrough;
 use crate::Families;
 use crate::Transport;
 use crate::UnknownNameAction;
-use crate::handle;
-use crate::handle::HandleResult;
+use crate::local::rotation::RotationCounters;
+use crate::metrics::top_names::TopNames;
+use crate::pipeline::handle;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::tests::TestComponent;
 use crate::pipeline::tests::parts;
 use crate::pipeline::tests::with_components;
-use crate::received::ReceivedMessage;
-use crate::rotation::RotationCounters;
 use crate::testing::a;
 use crate::testing::block;
 use crate::testing::cname;
@@ -36,7 +37,6 @@ use crate::testing::name;
 use crate::testing::query_with;
 use crate::testing::received;
 use crate::testing::table;
-use crate::top_names::TopNames;
 
 proptest! {
     #[test]

@@ -15,11 +15,11 @@ use super::write_flags;
 use crate::DnsRequest;
 use crate::RewrittenQuery;
 use crate::RuntimeBlock;
-use crate::aliases::with_question;
-use crate::outcome::QueryOutcome;
-use crate::pending::PendingQuery;
-use crate::received::ReceivedMessage;
-use crate::received::ServerState;
+use crate::pipeline::aliases::with_question;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
 
 /// Returns the first follow-up query that a response filter requests. `response` is `None` if the
 /// upstreams failed.

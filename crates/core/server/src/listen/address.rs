@@ -1,0 +1,395 @@
+//! Listen addresses and the opening of a listener's sockets.
+
+use std::fmt;
+use std::io;
+use std::net::IpAddr;
+use std::net::Ipv4Addr;
+use std::net::Ipv6Addr;
+use std::net::SocketAddr;
+use std::net::TcpListener;
+use std::net::UdpSocket;
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use nix::sys::socket::setsockopt;
+use nix::sys::socket::sockopt;
+use socket2::Domain;
+use socket2::Protocol;
+use socket2::Socket;
+use socket2::Type;
+
+use crate::Transport;
+
+/// The address, port and protocol of a listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ListenAddr {
+    /// An address of this host; `None` for all, of both families.
+    pub ip: Option<IpAddr>,
+    /// Index of the interface, for a link-local IPv6 address; else 0.
+    pub scope: u32,
+    /// The port, used for both UDP and TCP.
+    pub port: u16,
+    /// The protocol served on this address.
+    pub scheme: ListenScheme,
+}
+
+/// The protocol that a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum ListenScheme {
+    /// DNS over UDP and TCP.
+    Dns,
+    /// DNS over HTTPS.
+    Https,
+    /// DNS over TLS.
+    Tls,
+    /// DNS over QUIC.
+    Quic,
+}
+
+/// An error opening a listener's socket.
+#[derive(Debug, thiserror::Error)]
+#[error("listen {} {addr}: bind: {reason}", transport.as_str())]
+pub struct BindError {
+    /// The address that could not be bound.
+    pub addr: ListenAddr,
+    /// The transport of the socket.
+    pub transport: Transport,
+    /// The description of `source` that is shown to the user.
+    reason: String,
+    /// The underlying I/O error.
+    #[source]
+    pub source: io::Error,
+}
+
+/// The requested options for the UDP sockets of a listener.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SocketOptions {
+    /// The number of sockets; `None` for the server's default.
+    pub count: Option<NonZeroUsize>,
+    /// The receive buffer size to request for each socket, in octets. Default 4 MiB, which holds a
+    /// few thousand small datagrams, so that a burst is queued instead of lost.
+    pub receive_buffer: usize,
+    /// The send buffer size to request for each socket, in octets; `None` for the kernel's default.
+    pub send_buffer: Option<usize>,
+    /// Whether the kernel may coalesce and segment datagrams (UDP GRO and GSO). Default on.
+    pub segmentation: bool,
+}
+
+/// The open sockets of a listener.
+#[derive(Debug)]
+pub(crate) struct ListenerSockets {
+    /// One socket for each UDP worker, or the single socket for QUIC.
+    pub(crate) udp: Vec<UdpSocket>,
+    /// The TCP listener; `None` for QUIC.
+    pub(crate) tcp: Option<TcpListener>,
+}
+
+/// The maximum number of connections waiting to be accepted.
+const BACKLOG: i32 = 512;
+
+/// The read timeout of a UDP worker's socket, which lets the worker wake up periodically.
+const UDP_WAKE_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Default for SocketOptions {
+    fn default() -> Self {
+        Self {
+            count: None,
+            receive_buffer: 4 << 20,
+            send_buffer: None,
+            segmentation: true,
+        }
+    }
+}
+
+impl ListenScheme {
+    /// Returns the scheme as written in the key of a server block.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Dns => "dns",
+            Self::Https | Self::Tls | Self::Quic => self.transport().as_str(),
+        }
+    }
+
+    /// Returns the transport that the listener's connections use.
+    pub(crate) fn transport(self) -> Transport {
+        match self {
+            Self::Dns => Transport::Tcp,
+            Self::Https => Transport::Https,
+            Self::Tls => Transport::Tls,
+            Self::Quic => Transport::Quic,
+        }
+    }
+
+    /// Returns the ALPN protocol identifiers in order of preference.
+    pub(crate) fn alpn_protocols(self) -> &'static [&'static str] {
+        match self {
+            Self::Dns => &[],
+            Self::Https => &["h2", "http/1.1"],
+            Self::Tls => &["dot"],
+            Self::Quic => &["doq"],
+        }
+    }
+}
+
+impl ListenAddr {
+    /// Returns the value of the `server` metric label.
+    pub fn label(&self) -> String {
+        format!("{}://{self}", self.scheme.as_str())
+    }
+
+    /// Opens the listener's sockets, with `workers` UDP sockets unless `options` sets a count. With
+    /// `exclusive`, binding fails if another process listens on the address, even if the kernel
+    /// would share it.
+    ///
+    /// # Errors
+    ///
+    /// [`BindError`] for the first socket that cannot be opened.
+    pub(crate) fn bind(
+        self,
+        options: SocketOptions,
+        workers: usize,
+        exclusive: bool,
+    ) -> Result<ListenerSockets, BindError> {
+        // `SO_REUSEPORT` would let a second server of the same user silently take half of the
+        // traffic, so the first socket is bound without it.
+        let workers = match self.scheme {
+            ListenScheme::Quic => {
+                let udp = vec![self.open_udp(options, !exclusive)?];
+                return Ok(ListenerSockets { udp, tcp: None });
+            }
+            ListenScheme::Https | ListenScheme::Tls => 0,
+            ListenScheme::Dns => options.count.map_or(workers, NonZeroUsize::get),
+        };
+        let mut udp = Vec::new();
+        for worker in 0..workers {
+            udp.push(self.open_udp(options, worker > 0 || !exclusive)?);
+            if worker == 0 && exclusive {
+                self.open(Transport::Tcp, false)?;
+            }
+        }
+        if workers == 0 && exclusive {
+            self.open(Transport::Tcp, false)?;
+        }
+        let tcp = self.open(Transport::Tcp, true)?;
+        tcp.listen(BACKLOG)
+            .map_err(|source| self.error(Transport::Tcp, source))?;
+        Ok(ListenerSockets {
+            udp,
+            tcp: Some(tcp.into()),
+        })
+    }
+
+    /// Opens the socket of a UDP worker and then enables port sharing on it.
+    ///
+    /// A socket that was bound exclusively to check that the port is free is kept, because closing
+    /// it would lose the queries that it has already received.
+    fn open_udp(self, options: SocketOptions, shared: bool) -> Result<UdpSocket, BindError> {
+        let socket = self.open(Transport::Udp, shared)?;
+        // The kernel silently caps the requested size.
+        drop(socket.set_recv_buffer_size(options.receive_buffer));
+        if let Some(octets) = options.send_buffer {
+            drop(socket.set_send_buffer_size(octets));
+        }
+        socket
+            .set_reuse_port(true)
+            .map_err(|source| self.error(Transport::Udp, source))?;
+        Ok(socket.into())
+    }
+
+    /// Opens one socket. Without a specific address it binds to all addresses, dual-stack if the
+    /// host has IPv6.
+    fn open(self, transport: Transport, shared: bool) -> Result<Socket, BindError> {
+        let result = match self.ip {
+            Some(IpAddr::V4(v4)) => self.open_on(IpAddr::V4(v4), transport, shared),
+            Some(IpAddr::V6(v6)) => self.open_on(IpAddr::V6(v6), transport, shared),
+            None => {
+                let both = self.open_on(IpAddr::V6(Ipv6Addr::UNSPECIFIED), transport, shared);
+                match both {
+                    // Fall back to IPv4 on a host without IPv6.
+                    Err(error) if is_ipv6_unavailable(&error) => {
+                        self.open_on(IpAddr::V4(Ipv4Addr::UNSPECIFIED), transport, shared)
+                    }
+                    other => other,
+                }
+            }
+        };
+        result.map_err(|source| self.error(transport, source))
+    }
+
+    /// Opens one socket on one address.
+    fn open_on(self, ip: IpAddr, transport: Transport, shared: bool) -> io::Result<Socket> {
+        let (kind, protocol) = match transport {
+            Transport::Udp | Transport::Quic => (Type::DGRAM, Protocol::UDP),
+            Transport::Tcp | Transport::Tls | Transport::Https => (Type::STREAM, Protocol::TCP),
+        };
+        let socket = Socket::new(Domain::for_address((ip, 0).into()), kind, Some(protocol))?;
+        if ip.is_ipv6() {
+            socket.set_only_v6(self.ip.is_some())?;
+        }
+        if transport == Transport::Tcp {
+            // A restart must not wait for the connections of the last run.
+            socket.set_reuse_address(true)?;
+        }
+        if shared {
+            socket.set_reuse_port(true)?;
+        }
+        let address = match ip {
+            IpAddr::V6(v6) => std::net::SocketAddrV6::new(v6, self.port, 0, self.scope).into(),
+            IpAddr::V4(v4) => SocketAddr::from((v4, self.port)),
+        };
+        match socket.bind(&address.into()) {
+            // keepalived or DHCP may add the address later, and the socket receives from then on.
+            Err(error) if self.ip.is_some() && error.kind() == io::ErrorKind::AddrNotAvailable => {
+                match ip {
+                    IpAddr::V4(_) => socket.set_freebind_v4(true)?,
+                    IpAddr::V6(_) => socket.set_freebind_v6(true)?,
+                }
+                socket.bind(&address.into())?;
+            }
+            bound => bound?,
+        }
+        match transport {
+            Transport::Udp | Transport::Quic => prepare_udp(&socket, ip)?,
+            Transport::Tcp | Transport::Tls | Transport::Https => socket.set_nonblocking(true)?,
+        }
+        Ok(socket)
+    }
+
+    /// Wraps an I/O error in a `BindError` for this address.
+    fn error(self, transport: Transport, source: io::Error) -> BindError {
+        let reason = match source.kind() {
+            io::ErrorKind::AddrInUse => "address already in use".to_owned(),
+            io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
+            io::ErrorKind::AddrNotAvailable => "cannot assign requested address".to_owned(),
+            _ => source.to_string(),
+        };
+        BindError {
+            addr: self,
+            transport,
+            reason,
+            source,
+        }
+    }
+}
+
+impl fmt::Display for ListenAddr {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.ip {
+            None => write!(f, ":{}", self.port),
+            Some(IpAddr::V4(v4)) => write!(f, "{v4}:{}", self.port),
+            Some(IpAddr::V6(v6)) => write!(f, "[{v6}]:{}", self.port),
+        }
+    }
+}
+
+/// Sets the socket options that a UDP worker needs.
+fn prepare_udp(socket: &Socket, ip: IpAddr) -> io::Result<()> {
+    socket.set_read_timeout(Some(UDP_WAKE_INTERVAL))?;
+    // A response must leave from the address that its query was sent to (RFC 5625 §5), even on a
+    // multihomed host. A socket bound to one address needs no packet info for that, which saves
+    // work in the kernel and here.
+    if !ip.is_unspecified() {
+        return Ok(());
+    }
+    if ip.is_ipv6() {
+        setsockopt(socket, sockopt::Ipv6RecvPacketInfo, &true)?;
+    } else {
+        setsockopt(socket, sockopt::Ipv4PacketInfo, &true)?;
+    }
+    Ok(())
+}
+
+/// Returns whether the error means that the host has no IPv6.
+fn is_ipv6_unavailable(error: &io::Error) -> bool {
+    matches!(
+        error.raw_os_error(),
+        Some(nix::libc::EAFNOSUPPORT | nix::libc::EADDRNOTAVAIL)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_share_a_port_that_other_servers_cannot_bind() {
+        let addr = free_addr();
+        let sockets = addr.bind(SocketOptions::default(), 2, true).unwrap();
+        for exclusive in [true, false] {
+            let other = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
+            other.set_reuse_port(!exclusive).unwrap();
+            let taken = SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port));
+            // The kernel would allow sharing. Only `exclusive` prevents it.
+            assert_eq!(other.bind(&taken.into()).is_err(), exclusive);
+        }
+        assert!(matches!(
+            addr.bind(SocketOptions::default(), 1, true),
+            Err(BindError {
+                transport: Transport::Udp,
+                ..
+            })
+        ));
+
+        let clients: Vec<UdpSocket> = (0..64)
+            .map(|_| UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap())
+            .collect();
+        for client in &clients {
+            client
+                .send_to(b"q", (Ipv4Addr::LOCALHOST, addr.port))
+                .unwrap();
+        }
+        let counts: Vec<usize> = sockets.udp.iter().map(count_datagrams).collect();
+        assert_eq!(counts.iter().sum::<usize>(), clients.len(), "{counts:?}");
+        assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
+    }
+
+    #[test]
+    fn datagrams_received_before_the_last_socket_opens_are_kept() {
+        let addr = free_addr();
+        let first = addr.open_udp(SocketOptions::default(), false).unwrap();
+        let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        client
+            .send_to(b"q", (Ipv4Addr::LOCALHOST, addr.port))
+            .unwrap();
+        let _second = addr.open_udp(SocketOptions::default(), true).unwrap();
+        assert_eq!(count_datagrams(&first), 1);
+    }
+
+    #[test]
+    fn socket_count_and_buffer_sizes_follow_the_options() {
+        let options = SocketOptions {
+            count: NonZeroUsize::new(3),
+            receive_buffer: 40_000,
+            send_buffer: Some(30_000),
+            segmentation: true,
+        };
+        let sockets = free_addr().bind(options, 1, true).unwrap();
+        assert_eq!(sockets.udp.len(), 3);
+        for socket in sockets.udp {
+            let socket = Socket::from(socket);
+            // The kernel doubles the size to allow for its own bookkeeping.
+            assert_eq!(socket.recv_buffer_size().unwrap(), 80_000);
+            assert_eq!(socket.send_buffer_size().unwrap(), 60_000);
+        }
+        let sockets = free_addr().bind(SocketOptions::default(), 2, true).unwrap();
+        assert_eq!(sockets.udp.len(), 2);
+    }
+
+    /// Reads and counts the datagrams queued on a socket.
+    fn count_datagrams(socket: &UdpSocket) -> usize {
+        socket.set_nonblocking(true).unwrap();
+        let mut octets = [0; 16];
+        std::iter::from_fn(|| socket.recv(&mut octets).ok()).count()
+    }
+
+    /// Returns a loopback address with a free port.
+    fn free_addr() -> ListenAddr {
+        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        ListenAddr {
+            ip: Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
+            scope: 0,
+            port: socket.local_addr().unwrap().port(),
+            scheme: ListenScheme::Dns,
+        }
+    }
+}

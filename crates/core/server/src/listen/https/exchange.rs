@@ -1,0 +1,200 @@
+//! Handling of one DNS-over-HTTPS request (RFC 8484 §4).
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use http_body_util::Full;
+use hyper::HeaderMap;
+use hyper::Request;
+use hyper::Response;
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::header::ALLOW;
+use hyper::header::CACHE_CONTROL;
+use hyper::header::CONTENT_TYPE;
+use hyper::header::HeaderValue;
+use portolan_proto::Message;
+use portolan_proto::Query;
+use portolan_proto::QueryReadError;
+use portolan_proto::Rcode;
+use portolan_proto::Section;
+use tokio::time::timeout;
+
+use super::request;
+use crate::listen::connection::ClientConnection;
+use crate::listen::connection::ListenerContext;
+use crate::listen::connection::padded;
+use crate::listen::connections::BufferKind;
+use crate::listen::connections::BufferReservation;
+use crate::pipeline::handle::HandleResult;
+
+/// A response body that is charged to the connection as unsent until hyper drops it.
+struct UnsentBody {
+    octets: Vec<u8>,
+    _reservation: BufferReservation,
+}
+
+/// Returns the HTTP response to a request and counts its status code.
+pub(super) async fn respond(
+    connection: &ClientConnection,
+    request: Request<Incoming>,
+) -> Response<Full<Bytes>> {
+    let response = match answer(connection, request).await {
+        Ok(octets) => success(connection, octets),
+        Err(status) => failure(connection, status),
+    };
+    let ListenerContext { shared, label, .. } = &*connection.listener;
+    let responses = &shared.families.listeners.https;
+    responses
+        .with_label_values(&[label, response.status().as_str()])
+        .inc();
+    response
+}
+
+impl AsRef<[u8]> for UnsentBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.octets
+    }
+}
+
+/// Returns the DNS response to the query in a request, or the HTTP status of the error.
+async fn answer(
+    connection: &ClientConnection,
+    request: Request<Incoming>,
+) -> Result<Vec<u8>, StatusCode> {
+    let (head, body) = request.into_parts();
+    let in_url = request::message(&head);
+    let client = client(connection, &head.headers)?;
+    // Free the head now, because no memory limit covers it while waiting for the body or an
+    // upstream.
+    drop(head);
+    let in_url_octets = in_url.iter().flatten().map(Vec::len).sum();
+    let reservation = connection.reserve(BufferKind::Unfinished, in_url_octets);
+    // Read the body before rejecting the request, because some clients treat a reset stream as a
+    // failure.
+    let body = timeout(connection.limits.read, read_body(connection, body)).await;
+    let body = body.map_err(|_| StatusCode::REQUEST_TIMEOUT)??;
+    let message = in_url?.unwrap_or(body);
+    if let Err(
+        QueryReadError::Ignore
+        | QueryReadError::Answer {
+            rcode: Rcode::FORMERR,
+            ..
+        },
+    ) = Query::read(&message)
+    {
+        connection.listener.shared.families.malformed.inc();
+        return Err(StatusCode::BAD_REQUEST);
+    }
+    connection.wait_for_buffer_space().await;
+    let is_padded = connection.should_pad(&message);
+    let handled = connection.handle(&message, client);
+    drop((message, reservation));
+    let response = match handled {
+        (HandleResult::Respond, response) => Some(response),
+        (HandleResult::Resolve(pending), _) => connection.resolve(pending).await,
+        (HandleResult::NoResponse | HandleResult::Transfer(_), _) => None,
+    };
+    let response = response.ok_or(StatusCode::INTERNAL_SERVER_ERROR)?;
+    Ok(padded(response, is_padded))
+}
+
+/// Returns the client's address: the one in `X-Forwarded-For` if the sender is a trusted proxy, and
+/// otherwise the sender's.
+fn client(connection: &ClientConnection, headers: &HeaderMap) -> Result<SocketAddr, StatusCode> {
+    let sender = connection.client;
+    let Some(proxies) = &connection.settings.proxies else {
+        return Ok(sender);
+    };
+    let forwarded = request::forwarded_for(headers);
+    if proxies.allowed.contains(sender.ip()) {
+        return Ok(forwarded?.unwrap_or(sender));
+    }
+    if forwarded != Ok(None) {
+        connection
+            .listener
+            .shared
+            .families
+            .listeners
+            .headers_refused
+            .inc();
+        tracing::debug!(%sender, "ignoring X-Forwarded-For: proxyproto does not allow the sender");
+    }
+    Ok(sender)
+}
+
+/// Reads a request body, failing if it exceeds the maximum size of a DNS message.
+async fn read_body(
+    connection: &ClientConnection,
+    mut body: Incoming,
+) -> Result<Vec<u8>, StatusCode> {
+    let mut reservation = connection.reserve(BufferKind::Unfinished, STREAM_OVERHEAD);
+    let mut message = Vec::new();
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|_| StatusCode::BAD_REQUEST)?;
+        let data = frame.into_data().unwrap_or_default();
+        if message.len() + data.len() > usize::from(u16::MAX) {
+            return Err(StatusCode::PAYLOAD_TOO_LARGE);
+        }
+        message.extend_from_slice(&data);
+        reservation.set(STREAM_OVERHEAD + message.capacity());
+    }
+    Ok(message)
+}
+
+/// Wraps a DNS response in a 200 response, regardless of its response code (RFC 8484 §4.2.1).
+fn success(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
+    let max_age = HeaderValue::try_from(format!("max-age={}", freshness(&octets)));
+    let mut response = tracked_response(connection, octets);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(request::DNS_MESSAGE));
+    headers.insert(
+        CACHE_CONTROL,
+        max_age.expect("letters and digits are a value"),
+    );
+    response
+}
+
+/// Builds an error response with a plain-text explanation, which also helps users who open the URL
+/// in a browser.
+fn failure(connection: &ClientConnection, status: StatusCode) -> Response<Full<Bytes>> {
+    let text = match status {
+        StatusCode::NOT_FOUND => "send DNS queries to /dns-query\n",
+        StatusCode::INTERNAL_SERVER_ERROR => "the server gives no response to this query\n",
+        _ => "expected a DNS query: GET with ?dns=BASE64URL, or POST of application/dns-message\n",
+    };
+    let mut response = tracked_response(connection, text.into());
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    if status == StatusCode::METHOD_NOT_ALLOWED {
+        headers.insert(ALLOW, HeaderValue::from_static("GET, POST"));
+    }
+    response
+}
+
+/// Builds a response whose body is charged to the connection until it is sent.
+fn tracked_response(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
+    let _reservation = connection.reserve(BufferKind::Unsent, STREAM_OVERHEAD + octets.capacity());
+    Response::new(Full::new(Bytes::from_owner(UnsentBody {
+        octets,
+        _reservation,
+    })))
+}
+
+/// Returns the number of seconds for which a response may be cached: its lowest TTL, and for a
+/// negative response at most the SOA MINIMUM (RFC 8484 §5.1).
+fn freshness(response: &[u8]) -> u32 {
+    let Ok(message) = Message::parse(response.to_vec()) else {
+        return 0;
+    };
+    let ttls = message.records().map(|record| match record.soa_minimum() {
+        Some(minimum) if record.section == Section::Authority => record.ttl.min(minimum),
+        _ => record.ttl,
+    });
+    ttls.min().unwrap_or(0)
+}
+
+/// The estimated memory overhead of one HTTP stream, in octets.
+const STREAM_OVERHEAD: usize = 2 << 10;

@@ -1,0 +1,126 @@
+//! The UDP socket under the QUIC endpoint, which strips PROXY protocol headers from datagrams.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+use std::io::IoSliceMut;
+use std::mem;
+use std::net::SocketAddr;
+use std::net::UdpSocket;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::task::Context;
+use std::task::Poll;
+use std::task::ready;
+
+use nix::sys::socket::setsockopt;
+use nix::sys::socket::sockopt;
+use quinn::AsyncUdpSocket;
+use quinn::Runtime as _;
+use quinn::TokioRuntime;
+use quinn::UdpPoller;
+use quinn::udp::RecvMeta;
+use quinn::udp::Transmit;
+
+use crate::TrustedProxies;
+use crate::listen::connection::ListenerContext;
+use crate::listen::proxyproto::ProxyCheck;
+
+/// A QUIC listener's UDP socket. It strips PROXY protocol headers and remembers the client
+/// addresses in them.
+pub(super) struct ProxyAwareSocket {
+    inner: Arc<dyn AsyncUdpSocket>,
+    listener: Arc<ListenerContext>,
+    /// The client addresses from PROXY headers by sender, in two generations: current and previous.
+    clients: Mutex<[BTreeMap<SocketAddr, SocketAddr>; 2]>,
+}
+
+impl ProxyAwareSocket {
+    pub(super) fn new(socket: &UdpSocket, listener: Arc<ListenerContext>) -> io::Result<Self> {
+        let inner = TokioRuntime.wrap_udp_socket(socket.try_clone()?)?;
+        // Disable GRO: its buffers take 3 MB, and each coalesced datagram may have its own header.
+        // A kernel without the option does not coalesce.
+        let _ = setsockopt(socket, sockopt::UdpGroSegment, &false);
+        Ok(Self {
+            inner,
+            listener,
+            clients: Mutex::default(),
+        })
+    }
+
+    /// Returns the client address from the last PROXY header of `sender`, if any.
+    pub(super) fn client_of(&self, sender: SocketAddr) -> Option<SocketAddr> {
+        self.lock_clients()
+            .iter()
+            .find_map(|generation| generation.get(&sender).copied())
+    }
+
+    /// Removes the PROXY header from a datagram in place. Returns the remaining length, which is 0
+    /// if the datagram is rejected.
+    fn strip(&self, proxies: &TrustedProxies, sender: SocketAddr, datagram: &mut [u8]) -> usize {
+        let checked = proxies.check(sender.ip(), datagram, &self.listener.shared.families);
+        let ProxyCheck::Accepted { length, client } = checked else {
+            return 0;
+        };
+        let [current, previous] = &mut *self.lock_clients();
+        if let Some(client) = client {
+            if current.len() >= MAX_SENDERS {
+                *previous = mem::take(current);
+            }
+            current.insert(sender, client);
+        } else {
+            current.remove(&sender);
+            previous.remove(&sender);
+        }
+        datagram.copy_within(length.., 0);
+        datagram.len() - length
+    }
+
+    /// Locks the client addresses. Poisoning is ignored because a panic leaves them consistent.
+    fn lock_clients(&self) -> MutexGuard<'_, [BTreeMap<SocketAddr, SocketAddr>; 2]> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl AsyncUdpSocket for ProxyAwareSocket {
+    fn poll_recv(
+        &self,
+        context: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        metas: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        let count = ready!(self.inner.poll_recv(context, buffers, metas))?;
+        if let Some(proxies) = &self.listener.routing.load().settings().proxies {
+            for (buffer, meta) in buffers.iter_mut().zip(metas).take(count) {
+                let datagram = buffer.get_mut(..meta.len).unwrap_or_default();
+                meta.len = self.strip(proxies, meta.addr, datagram);
+            }
+        }
+        Poll::Ready(Ok(count))
+    }
+
+    fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
+        Arc::clone(&self.inner).create_io_poller()
+    }
+
+    fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        self.inner.try_send(transmit)
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.inner.local_addr()
+    }
+}
+
+impl fmt::Debug for ProxyAwareSocket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.fmt(f)
+    }
+}
+
+/// The number of senders in one generation. An entry has to survive only from a datagram until its
+/// connection is accepted.
+const MAX_SENDERS: usize = 4096;

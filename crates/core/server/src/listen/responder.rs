@@ -1,0 +1,116 @@
+//! A UDP worker without a socket, for benchmarks.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use portolan_table::RecordTable;
+use portolan_table::SnapshotGuard;
+
+use crate::Families;
+use crate::ListenerRouting;
+use crate::Transport;
+use crate::clock::now;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::fast::MAX_PARSED_BATCH;
+use crate::fast::ParsedBatch;
+use crate::fast::WorkerScratch;
+use crate::fast::for_each_catching_panics;
+use crate::local::rotation::RotationCounters;
+use crate::metrics::top_names::TopNames;
+use crate::pipeline::handle;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::outcome;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
+
+/// Answers messages as a UDP worker does, but without receiving or sending them. Used by
+/// benchmarks.
+pub struct BatchResponder {
+    shared: ServerState,
+    routing: ListenerRouting,
+    scratch: WorkerScratch,
+    out: Vec<u8>,
+}
+
+impl BatchResponder {
+    /// Creates a responder that answers from `table`.
+    pub fn new(table: Arc<RecordTable>, families: Families, routing: ListenerRouting) -> Self {
+        Self {
+            shared: ServerState {
+                table,
+                families,
+                rotation: RotationCounters::default(),
+                top_names: TopNames::default(),
+            },
+            routing,
+            scratch: WorkerScratch::default(),
+            out: Vec::with_capacity(4096),
+        }
+    }
+
+    /// Answers a batch of messages from one client, and passes each response to `respond`. Queries
+    /// that need an upstream are skipped.
+    pub fn respond(
+        &mut self,
+        messages: &[&[u8]],
+        client: SocketAddr,
+        mut respond: impl FnMut(&[u8]),
+    ) {
+        let snapshot: SnapshotGuard = self.shared.table.load();
+        let now = now();
+        let (scratch, out) = (&mut self.scratch, &mut self.out);
+        let (shared, routing) = (&self.shared, &self.routing);
+        let batch = FastPathContext {
+            shared,
+            routing,
+            snapshot: &snapshot,
+        };
+        for messages in messages.chunks(MAX_PARSED_BATCH) {
+            let mut parsed = ParsedBatch::default();
+            batch.read(messages.iter().copied(), &mut scratch.qnames, &mut parsed);
+            let WorkerScratch {
+                qnames,
+                missed,
+                tallies,
+                ..
+            } = scratch;
+            let read = parsed.queries(qnames);
+            for_each_catching_panics(messages.iter().zip(read), |(message, read)| {
+                out.clear();
+                let fast_path = read.map_or(FastPathResult::Fallback, |read| {
+                    batch.answer(read, message.len(), client.ip(), tallies, out)
+                });
+                let received = || ReceivedMessage {
+                    message,
+                    client,
+                    local: client,
+                    transport: Transport::Udp,
+                    tcp_idle: 0,
+                    now,
+                    snapshot_time: now,
+                    aliases: 0,
+                    is_signed: false,
+                };
+                let step = handle::continue_after_fast_path(
+                    &batch, fast_path, received, out, missed, tallies,
+                );
+                if let HandleResult::Respond = step {
+                    respond(out);
+                }
+            });
+        }
+        if scratch.tallies.has_any() {
+            scratch.tallies.flush(outcome::elapsed(now));
+        }
+    }
+}
+
+impl fmt::Debug for BatchResponder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BatchResponder")
+            .field("routing", &self.routing)
+            .finish_non_exhaustive()
+    }
+}

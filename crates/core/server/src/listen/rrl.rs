@@ -1,0 +1,286 @@
+//! Response rate limiting for UDP clients outside the local networks.
+//!
+//! The source address of a UDP query can be forged, so a server that answers without limit floods
+//! whichever victim an attacker names. Similar responses to one network are therefore limited.
+//! Real clients get through with a truncated reply and TCP, or with a [cookie].
+//!
+//! Local clients never reach this module beyond [`RateLimiter::is_remote`].
+
+mod accounts;
+mod category;
+mod cookie;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::LazyLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use std::time::Instant;
+
+use ipnet::IpNet;
+use portolan_forward::AllowedClients;
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Flags;
+use portolan_proto::HEADER_LEN;
+use portolan_proto::Message;
+use portolan_proto::Name;
+use portolan_proto::Query;
+use portolan_proto::is_private;
+
+use self::accounts::RateAccounts;
+use self::category::ResponseCategory;
+use self::cookie::CookieSecret;
+use self::cookie::ResponseCookie;
+use crate::Families;
+use crate::block::ZoneRoutes;
+use crate::block::route_query;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::response_params;
+
+const RATE_LIMITED: ProblemKind = ProblemKind::info("rate_limited");
+
+/// The time after the last limited response at which the problem clears.
+const PROBLEM_LIFETIME: Duration = Duration::from_secs(30);
+
+/// The problem is raised at most once in this many seconds.
+const REPORT_SECONDS: u64 = 10;
+
+/// The cookie secret. It lasts as long as the process, so that cookies stay valid across reloads.
+static SECRET: LazyLock<CookieSecret> = LazyLock::new(|| CookieSecret::new(rand::random()));
+
+/// The response rate limits for a set of zones. Each rate is the time between two responses; `None`
+/// is unlimited.
+#[derive(Clone, Debug)]
+pub struct RateLimits {
+    /// The rate of positive responses.
+    pub responses: Option<Duration>,
+    /// The rate of NODATA responses.
+    pub nodata: Option<Duration>,
+    /// The rate of NXDOMAIN responses.
+    pub nxdomains: Option<Duration>,
+    /// The rate of referrals.
+    pub referrals: Option<Duration>,
+    /// The rate of all other responses.
+    pub errors: Option<Duration>,
+    /// The rate of queries, whatever their response.
+    pub requests: Option<Duration>,
+    /// One in this many limited responses is sent truncated. Zero drops them all.
+    pub slip_ratio: u32,
+    /// The longest time for which a client stays limited after exceeding a rate.
+    pub window: Duration,
+    /// The length of the prefix that identifies an IPv4 client.
+    pub ipv4_prefix: u8,
+    /// The length of the prefix that identifies an IPv6 client.
+    pub ipv6_prefix: u8,
+    /// Whether exceeded limits are only reported in metrics, and not enforced.
+    pub report_only: bool,
+}
+
+/// The response rate limiter of one listener, for remote UDP clients.
+#[derive(Debug)]
+pub struct RateLimiter {
+    local: AllowedClients,
+    /// The limits by zone, longest zone first.
+    zones: Vec<(Name, Arc<RateLimits>)>,
+    default: Arc<RateLimits>,
+    accounts: RateAccounts,
+    families: Families,
+    problems: ProblemReporter,
+    /// The second, by the clock of `accounts`, from which the problem may be raised again.
+    next_report: AtomicU64,
+}
+
+/// The rate-limiting state of one admitted remote query, kept until its response is written, which
+/// may be much later.
+pub(crate) struct RateLimitTicket {
+    limiter: Arc<RateLimiter>,
+    limits: Arc<RateLimits>,
+    network: IpNet,
+    /// The zone of the server block. Denials within it share an account.
+    zone: Option<Name>,
+    /// The cookie for the response, if the query had one.
+    cookie: Option<ResponseCookie>,
+    /// Whether the cookie has an invalid length, which calls for FORMERR (RFC 7873 §5.2.2).
+    pub(crate) is_malformed: bool,
+    max_size: usize,
+}
+
+impl RateLimiter {
+    /// Creates a limiter for all clients but `local`. Of equal zones, the first applies.
+    pub fn new(
+        local: AllowedClients,
+        mut zones: Vec<(Name, Arc<RateLimits>)>,
+        default: Arc<RateLimits>,
+        table_size: usize,
+        families: Families,
+    ) -> Self {
+        zones.sort_by_key(|(zone, _)| std::cmp::Reverse(zone.label_count()));
+        Self {
+            local,
+            zones,
+            default,
+            accounts: RateAccounts::new(table_size, crate::clock::now()),
+            families,
+            problems: ProblemReporter::new(),
+            next_report: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns whether the limits apply to a client.
+    #[inline]
+    pub(crate) fn is_remote(&self, client: IpAddr) -> bool {
+        !is_private(client) && !self.local.contains(client)
+    }
+
+    /// Checks the cookie and the request rate of a remote query. `None` means to drop it.
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        routes: &ZoneRoutes,
+        received: &ReceivedMessage<'_>,
+    ) -> Option<RateLimitTicket> {
+        let client = received.client.ip().to_canonical();
+        let query = Query::read(received.message).ok();
+        let query = query.as_ref();
+        let limits = query
+            .and_then(|query| self.zones.iter().find(|it| query.qname.is_within(&it.0)))
+            .map_or(&self.default, |(_, limits)| limits);
+        // The options of a later EDNS version are not ours to interpret (RFC 6891 §6.1.3).
+        let edns = query.and_then(|query| query.edns.filter(|edns| edns.version == 0));
+        let cookie = edns
+            .and_then(|edns| edns.options.find(cookie::OPTION))
+            .map(|option| SECRET.respond(option, client, portolan_tsig::unix_seconds()));
+        let (is_malformed, cookie) = (matches!(cookie, Some(None)), cookie.flatten());
+        let prefix = match client {
+            IpAddr::V4(_) => limits.ipv4_prefix,
+            IpAddr::V6(_) => limits.ipv6_prefix,
+        };
+        let network = IpNet::new(client, prefix).map_or_else(|_| client.into(), |it| it.trunc());
+        let is_verified = cookie.is_some_and(|cookie| cookie.was_valid);
+        if let Some(rate) = limits.requests.filter(|_| !is_verified)
+            && !self
+                .accounts
+                .debit(&network, rate, limits.window, received.now)
+        {
+            self.families.requests_exceeded.inc();
+            self.report(network, received.now);
+            if !limits.report_only {
+                return None;
+            }
+        }
+        let route = query.and_then(|query| route_query(routes, &received.request(query)));
+        let block = route.map(|(_, block)| &**block);
+        Some(RateLimitTicket {
+            limiter: Arc::clone(self),
+            limits: Arc::clone(limits),
+            network,
+            zone: route.map(|(zone, _)| zone.clone()),
+            cookie,
+            is_malformed,
+            max_size: query.map_or(usize::MAX, |query| {
+                response_params(block, query, received).limit
+            }),
+        })
+    }
+
+    fn report(&self, network: IpNet, now: Instant) {
+        let second = self.accounts.age(now).as_secs();
+        let postpone = |next| (second >= next).then_some(second + REPORT_SECONDS);
+        let next = &self.next_report;
+        if next
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, postpone)
+            .is_err()
+        {
+            return;
+        }
+        self.problems.raise(
+            Problem::new(
+                RATE_LIMITED,
+                "",
+                "Remote clients are exceeding the rate limit.",
+            )
+            .with_detail(format!(
+                "One of them is in {network}. Its address may be forged. Local clients are \
+                     not affected."
+            ))
+            .with_remedy("If these are real clients, raise the limits with the rrl directive.")
+            .with_plugin("rrl")
+            .with_lifetime(PROBLEM_LIFETIME),
+        );
+    }
+}
+
+impl RateLimitTicket {
+    /// Applies the limits to a response and adds the cookie. Returns whether to send it.
+    pub(crate) fn finish(&self, response: &mut Vec<u8>, now: Instant) -> bool {
+        // Every response of this server can be parsed, except one that is only a header.
+        let message = Message::parse(response.clone()).ok();
+        let is_limited = !self.cookie.is_some_and(|cookie| cookie.was_valid)
+            && !self.is_within_limits(message.as_ref(), now);
+        if is_limited && !self.slips() {
+            return false;
+        }
+        let Some(message) = message else {
+            return true;
+        };
+        let mut opt = final_opt(response, &message).map(<[u8]>::to_vec);
+        response.truncate(response.len() - opt.as_ref().map_or(0, Vec::len));
+        if let Some((opt, cookie)) = opt.as_mut().zip(self.cookie) {
+            cookie.append_to(opt);
+        }
+        let opt = opt.unwrap_or_default();
+        // A client that expects a cookie discards a response without one (RFC 7873 §5.3), so a
+        // response that has no room for it is truncated too.
+        if is_limited || response.len() + opt.len() > self.max_size {
+            truncate(response, &message, !opt.is_empty());
+        }
+        response.extend_from_slice(&opt);
+        true
+    }
+
+    fn is_within_limits(&self, response: Option<&Message>, now: Instant) -> bool {
+        let (limiter, limits) = (&self.limiter, &self.limits);
+        let category = response.map_or(ResponseCategory::Error, ResponseCategory::from_response);
+        let Some(rate) = category.rate(limits) else {
+            return true;
+        };
+        let debit = |key: category::AccountKey<'_>| {
+            let account = (self.network, category, key);
+            limiter.accounts.debit(&account, rate, limits.window, now)
+        };
+        // Every account is debited, even after one has run out.
+        let keys = category.keys(response, self.zone.as_ref());
+        if keys.map(debit).fold(true, |all, one| all & one) {
+            return true;
+        }
+        limiter.families.responses_exceeded.inc();
+        limiter.report(self.network, now);
+        limits.report_only
+    }
+
+    /// Chooses at random, so that an attacker cannot make sure that a real client never slips.
+    fn slips(&self) -> bool {
+        self.limits.slip_ratio > 0 && rand::random_ratio(1, self.limits.slip_ratio)
+    }
+}
+
+/// Returns the OPT record of a response if it is the last record, which it is unless TSIG follows.
+fn final_opt<'r>(response: &'r [u8], message: &Message) -> Option<&'r [u8]> {
+    let opt = response.get(message.wire().len()..)?;
+    let [0, 0, 41, _, _, _, _, _, _, high, low, options @ ..] = opt else {
+        return None;
+    };
+    (usize::from(u16::from_be_bytes([*high, *low])) == options.len()).then_some(opt)
+}
+
+/// Removes all records and sets TC, so that a real client retries over TCP.
+fn truncate(response: &mut Vec<u8>, message: &Message, has_opt: bool) {
+    let question = message.question();
+    response.truncate(HEADER_LEN + question.map_or(0, |(name, ..)| name.as_wire().len() + 4));
+    if let Some([_, _, f0, f1, _, _, counts @ ..]) = response.first_chunk_mut::<HEADER_LEN>() {
+        [*f0, *f1] = (u16::from_be_bytes([*f0, *f1]) | Flags::TRUNCATED).to_be_bytes();
+        *counts = [0, 0, 0, 0, 0, u8::from(has_opt)];
+    }
+}

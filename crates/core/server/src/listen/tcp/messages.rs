@@ -1,0 +1,225 @@
+//! Pipelined DNS messages on a byte stream (RFC 7766), with or without TLS (RFC 7858).
+
+use std::io;
+use std::num::NonZeroU32;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::AsyncRead;
+use tokio::io::AsyncWrite;
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::frames::FrameReader;
+use crate::listen::connection::ClientConnection;
+use crate::listen::connection::ListenerContext;
+use crate::listen::connection::framed;
+use crate::listen::connection::padded;
+use crate::listen::connections::BufferKind;
+use crate::listen::connections::BufferReservation;
+use crate::listen::connections::BufferedBytes;
+use crate::listen::connections::ConnectionRegistry;
+use crate::pipeline::handle::HandleResult;
+use crate::zones::transfer::OutgoingTransfer;
+
+/// A handle that queues responses for the writer of one TCP connection.
+#[derive(Clone)]
+struct ResponseSender {
+    /// The queue to the writer. Entries are boxed because the channel preallocates many slots.
+    responses: mpsc::Sender<Box<QueuedResponse>>,
+    /// The counters of the connection's buffered bytes.
+    buffered: Arc<BufferedBytes>,
+    connections: Arc<ConnectionRegistry>,
+}
+
+/// A response that is queued for writing on a TCP connection.
+struct QueuedResponse {
+    /// The message with its length prefix.
+    framed: Vec<u8>,
+    /// The pipelining permit, held until the response is written.
+    permit: OwnedSemaphorePermit,
+    /// The channel that returns the permit after writing, if another message follows.
+    permit_tx: Option<oneshot::Sender<OwnedSemaphorePermit>>,
+    /// Charges the message to the connection until it is written.
+    _reservation: BufferReservation,
+}
+
+/// Reads and answers messages until the client disconnects or times out.
+pub(super) async fn serve(connection: &ClientConnection, stream: impl AsyncRead + AsyncWrite) {
+    let (reader, writer) = tokio::io::split(stream);
+    let limits = connection.limits;
+    let (responses, outgoing) = mpsc::channel(limits.pipelined);
+    let sender = ResponseSender {
+        responses,
+        buffered: Arc::clone(&connection.buffered),
+        connections: Arc::clone(&connection.listener.connections),
+    };
+    // The writer ends when the reader and all pending queries have dropped their senders, or when
+    // the client stops reading.
+    let mut writing = pin!(write_all(writer, outgoing, limits.write));
+    tokio::select! {
+        // Poll the reader first, so that immediate answers are written in the same poll. Otherwise
+        // those of a thousand connections could be buffered at once.
+        biased;
+        () = read_all(connection, reader, sender) => {}
+        () = &mut writing => return,
+    }
+    connection.finish(writing).await;
+}
+
+impl ResponseSender {
+    /// Queues a response. If too many bytes are then unsent, the connection with the most is
+    /// closed.
+    fn send(&self, response: &[u8], is_padded: bool, permit: OwnedSemaphorePermit) {
+        if is_padded {
+            self.enqueue(&padded(response.to_vec(), true), permit, None);
+        } else {
+            self.enqueue(response, permit, None);
+        }
+    }
+
+    /// Queues a message. Its permit is returned through `permit_tx` after writing, if given.
+    fn enqueue(
+        &self,
+        response: &[u8],
+        permit: OwnedSemaphorePermit,
+        permit_tx: Option<oneshot::Sender<OwnedSemaphorePermit>>,
+    ) {
+        let framed = framed(response);
+        let mut reservation =
+            BufferReservation::new(BufferKind::Unsent, &self.buffered, &self.connections);
+        reservation.set(framed.len());
+        let outgoing = Box::new(QueuedResponse {
+            framed,
+            permit,
+            permit_tx,
+            _reservation: reservation,
+        });
+        // The channel has one slot for each permit, so it is never full.
+        drop(self.responses.try_send(outgoing));
+    }
+
+    /// Sends the messages of a zone transfer one at a time, using one pipelining permit. Returns
+    /// `None` if the transfer is aborted.
+    async fn transfer(
+        self,
+        sending: Box<OutgoingTransfer>,
+        first: Vec<u8>,
+        mut permit: OwnedSemaphorePermit,
+    ) -> Option<()> {
+        for message in sending.begin(first).await? {
+            let (permit_tx, written) = oneshot::channel();
+            self.enqueue(&message, permit, Some(permit_tx));
+            permit = written.await.ok()?;
+        }
+        Some(())
+    }
+}
+
+/// Reads messages and starts to answer them.
+async fn read_all(
+    connection: &ClientConnection,
+    stream: impl AsyncRead + Unpin,
+    sender: ResponseSender,
+) {
+    let mut frames = FrameReader::new(stream, connection.reserve(BufferKind::Unfinished, 0));
+    let limits = connection.limits;
+    let permits = Arc::new(Semaphore::new(limits.pipelined));
+    let mut closed = pin!(connection.close.cancelled());
+    let queries = connection.settings.timeouts.queries;
+    for _ in 0..queries.map_or(u32::MAX, NonZeroU32::get) {
+        let next = async {
+            let permit = Arc::clone(&permits).acquire_owned().await.ok()?;
+            loop {
+                match frames.next(limits.idle, limits.read).await {
+                    Ok(message) => return Some((permit, message)),
+                    // RFC 7766 §6.2.3: idle means nothing outstanding.
+                    Err(error)
+                        if error.kind() == io::ErrorKind::TimedOut
+                            && !frames.has_partial_message()
+                            && permits.available_permits() + 1 < limits.pipelined => {}
+                    Err(_) => return None,
+                }
+            }
+        };
+        let next = tokio::select! {
+            next = next => next,
+            () = &mut closed => return,
+        };
+        let Some((permit, message)) = next else {
+            return;
+        };
+        connection.await_first_version(&message).await;
+        connection.wait_for_buffer_space().await;
+        answer(connection, &message, &sender, permit);
+        if connection.unsent() > YIELD_THRESHOLD {
+            // Let the writer catch up before reading more queries.
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Answers one message, or spawns a task for it if it needs an upstream or is a transfer.
+fn answer(
+    connection: &ClientConnection,
+    message: &[u8],
+    sender: &ResponseSender,
+    permit: OwnedSemaphorePermit,
+) {
+    let ListenerContext {
+        queries, shared, ..
+    } = &*connection.listener;
+    let is_padded = connection.should_pad(message);
+    let (step, out) = connection.handle(message, connection.client);
+    match step {
+        HandleResult::NoResponse => {}
+        HandleResult::Respond => sender.send(&out, is_padded, permit),
+        HandleResult::Transfer(sending) => {
+            queries
+                .tasks()
+                .spawn(sender.clone().transfer(sending, out, permit));
+        }
+        HandleResult::Resolve(pending) => {
+            let later = sender.clone();
+            queries.spawn(shared, pending, None, move |response| {
+                later.send(response, is_padded, permit);
+            });
+        }
+    }
+}
+
+/// Writes queued responses until the channel closes, or a write fails or takes longer than `limit`.
+async fn write_all(
+    mut writer: impl AsyncWrite + Unpin,
+    mut outgoing: mpsc::Receiver<Box<QueuedResponse>>,
+    limit: Duration,
+) {
+    while let Some(next) = outgoing.recv().await {
+        let written = async {
+            writer.write_all(&next.framed).await?;
+            writer.flush().await
+        };
+        match timeout(limit, written).await {
+            Ok(Ok(())) => {
+                if let Some(permit_tx) = next.permit_tx {
+                    // The transfer that is waiting for the permit may have ended.
+                    drop(permit_tx.send(next.permit));
+                }
+            }
+            Ok(Err(_)) | Err(_) => return,
+        }
+    }
+    // Send the TLS `close_notify` alert (RFC 8446 §6.1). The client may already be gone.
+    drop(timeout(limit, writer.shutdown()).await);
+}
+
+/// The number of unsent octets on a connection above which the reader yields to the writer.
+const YIELD_THRESHOLD: usize = 16 * 1024;
+
+#[cfg(test)]
+mod tests;

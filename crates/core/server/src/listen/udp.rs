@@ -1,0 +1,444 @@
+//! UDP workers, each with one thread and one socket.
+//!
+//! A worker receives a batch of datagrams ([`inbox`]), answers them with one routing and one
+//! snapshot of the table, and sends the responses together ([`outbox`]). A simple query for a local
+//! name needs no allocation and no waiting. The worker forwards simple queries itself
+//! ([`InlineForwarder`]), and waits for their answers and for new queries at the same time.
+
+mod inbox;
+mod outbox;
+mod peer;
+mod remote;
+
+use std::net::SocketAddr;
+use std::net::UdpSocket;
+use std::os::fd::AsFd as _;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use arc_swap::ArcSwap;
+use inbox::QueryDatagram;
+use inbox::ReceiveBatch;
+use nix::errno::Errno;
+use nix::sys::socket::SockaddrIn;
+use nix::sys::socket::SockaddrIn6;
+use nix::sys::socket::setsockopt;
+use nix::sys::socket::sockopt;
+use outbox::SendBatch;
+use peer::PeerAddr;
+use portolan_datagram::LocalAddress;
+use portolan_datagram::SendControl;
+use portolan_datagram::send_one;
+use portolan_forward::InlineForwarder;
+use portolan_forward::InlineOutcome;
+use portolan_forward::InlineRequest;
+use portolan_forward::Question;
+use portolan_forward::Resolver;
+use portolan_forward::UnfinishedQuery;
+use remote::RemoteQuery;
+use tokio_util::sync::CancellationToken;
+
+use crate::ListenerRouting;
+use crate::Transport;
+use crate::TrustedProxies;
+use crate::clock::now;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::fast::MAX_PARSED_BATCH;
+use crate::fast::ParsedBatch;
+use crate::fast::WorkerScratch;
+use crate::fast::for_each_catching_panics;
+use crate::listen::proxyproto::ProxyCheck;
+use crate::listen::proxyproto::has_header;
+use crate::pipeline::handle;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::outcome;
+use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::queries::PendingGaugeGuard;
+use crate::pipeline::queries::QueryRunner;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
+
+/// A thread's state for receiving and answering the queries on one UDP socket.
+pub(crate) struct UdpWorker {
+    pub(crate) socket: Arc<UdpSocket>,
+    pub(crate) bound: SocketAddr,
+    /// Whether the kernel may coalesce and segment datagrams (UDP GRO and GSO).
+    pub(crate) segments: bool,
+    pub(crate) routing: Arc<ArcSwap<ListenerRouting>>,
+    pub(crate) shared: Arc<ServerState>,
+    pub(crate) queries: Arc<QueryRunner>,
+    /// Cancelled to stop the worker once the socket is drained.
+    pub(crate) stop: CancellationToken,
+}
+
+/// The sending side of a UDP worker: responses to clients and inline queries to upstreams.
+struct WorkerOutput<P> {
+    outbox: SendBatch<P>,
+    /// The queries that are being forwarded on this thread.
+    forwarder: InlineForwarder<ForwardedQuery<P>>,
+    /// Counts the inline queries in the gauge of pending queries.
+    waiting: PendingGaugeGuard,
+    /// Whether the worker is stopping and so forwards no more queries inline.
+    is_stopping: bool,
+}
+
+/// A client's query that the inline forwarder has sent to an upstream.
+struct ForwardedQuery<P> {
+    /// The query, stored inline because allocating and freeing hundreds of boxes makes musl map and
+    /// unmap pages.
+    pending: PendingQuery,
+    /// The client's address.
+    peer: P,
+    /// The local address that the query was sent to.
+    local: Option<LocalAddress>,
+}
+
+impl<P> InlineRequest for ForwardedQuery<P> {
+    fn resolver(&self) -> Option<&Resolver> {
+        self.pending.resolver()
+    }
+
+    fn octets(&self) -> &[u8] {
+        self.pending.octets()
+    }
+
+    fn question(&self) -> Option<Question> {
+        self.pending.question()
+    }
+}
+
+impl UdpWorker {
+    pub(crate) fn run(self) {
+        match self.bound {
+            SocketAddr::V4(_) => self.serve::<SockaddrIn>(),
+            SocketAddr::V6(_) => self.serve::<SockaddrIn6>(),
+        }
+    }
+
+    /// Runs the receive loop for one address family until the worker is stopped.
+    fn serve<P: PeerAddr>(&self) {
+        // Cache hits may start a refresh on the query runtime.
+        let _runtime = self.queries.enter();
+        // Without GRO, the kernel delivers each datagram separately.
+        let gro = sockopt::UdpGroSegment;
+        let coalesced = self.segments && setsockopt(&self.socket, gro, &true).is_ok();
+        let mut inbox = ReceiveBatch::<P>::new(coalesced);
+        let mut scratch = WorkerScratch::default();
+        let mut outgoing = WorkerOutput::<P> {
+            outbox: SendBatch::new(self.segments),
+            forwarder: InlineForwarder::new(),
+            waiting: PendingGaugeGuard::new(&self.shared, 0),
+            is_stopping: false,
+        };
+        for turn in (0..CLEANUP_INTERVAL_BATCHES).cycle() {
+            // Block on the socket only if no inline query is waiting for an upstream.
+            let may_block = outgoing.forwarder.is_idle();
+            let received = inbox.receive(&self.socket, may_block);
+            match received {
+                Ok(()) => self.answer_all(&inbox, &mut outgoing, &mut scratch),
+                Err(Errno::EAGAIN) if may_block && self.stop.is_cancelled() => return,
+                // A timeout, a signal, or an ICMP error for an earlier response. The socket is
+                // still usable.
+                Err(_) => {}
+            }
+            if !outgoing.forwarder.is_idle() {
+                self.relay_answers(&mut outgoing, received.is_err(), &mut scratch);
+            }
+            outgoing.waiting.set(outgoing.forwarder.waiting());
+            if received.is_err() || turn == 0 {
+                outgoing.forwarder.sweep_idle();
+            }
+        }
+    }
+
+    /// Answers a received batch and sends the responses.
+    fn answer_all<P: PeerAddr>(
+        &self,
+        inbox: &ReceiveBatch<P>,
+        outgoing: &mut WorkerOutput<P>,
+        scratch: &mut WorkerScratch,
+    ) {
+        let now = now();
+        if self.shared.top_names.is_watched()
+            && let Some(first) = inbox.queries().first()
+        {
+            self.shared.top_names.sample(inbox.octets(first), now);
+        }
+        let routing = self.routing.load();
+        // Check this before taking the snapshot, so that a snapshot after startup contains all
+        // sources' records.
+        let has_started = routing.has_started();
+        let snapshot = self.shared.table.load();
+        let batch = FastPathContext {
+            shared: &self.shared,
+            routing: &routing,
+            snapshot: &snapshot,
+        };
+        let limiter = routing.settings().rate_limiter.as_ref();
+        let mut direct = inbox.queries();
+        if let Some(proxies) = &routing.settings().proxies
+            && direct.iter().any(|query| has_header(inbox.octets(query)))
+        {
+            self.answer_proxied(&batch, proxies, inbox, now, outgoing, scratch);
+            direct = &[];
+        }
+        for queries in direct.chunks(MAX_PARSED_BATCH) {
+            let messages = queries.iter().map(|query| inbox.octets(query));
+            let mut parsed = ParsedBatch::default();
+            batch.read(messages, &mut scratch.qnames, &mut parsed);
+            let WorkerScratch {
+                qnames,
+                response,
+                missed,
+                tallies,
+            } = scratch;
+            let read = parsed.queries(qnames);
+            for_each_catching_panics(queries.iter().zip(read), |(query, read)| {
+                let (client, message) = (query.peer.ip(), inbox.octets(query));
+                if let Some(limiter) = limiter.filter(|it| it.is_remote(client)) {
+                    let query = RemoteQuery {
+                        datagram: query,
+                        received: self.received(query, message, now),
+                        read: read.filter(|_| has_started),
+                    };
+                    self.answer_remote(&batch, limiter, query, (response, tallies), outgoing);
+                    return self.flush_if_full(&mut outgoing.outbox);
+                }
+                let mut fast_path = FastPathResult::Fallback;
+                if let Some(read) = read.filter(|_| has_started) {
+                    outgoing.outbox.write(query.peer, query.local, |out| {
+                        fast_path = batch.answer(read, message.len(), client, tallies, out);
+                        matches!(fast_path, FastPathResult::Response)
+                    });
+                }
+                if matches!(fast_path, FastPathResult::Response) {
+                    // The response is already in the outbox.
+                    return self.flush_if_full(&mut outgoing.outbox);
+                }
+                let received = || self.received(query, message, now);
+                let step = handle::continue_after_fast_path(
+                    &batch, fast_path, received, response, missed, tallies,
+                );
+                match step {
+                    HandleResult::Respond => {
+                        outgoing.outbox.push(response, query.peer, query.local)
+                    }
+                    HandleResult::Resolve(pending) => {
+                        self.resolve(*pending, missed.as_ref(), query, outgoing);
+                    }
+                    // Multi-message transfers do not occur over UDP.
+                    HandleResult::NoResponse | HandleResult::Transfer(_) => {}
+                }
+                self.flush_if_full(&mut outgoing.outbox);
+            });
+        }
+        if scratch.tallies.has_any() {
+            scratch.tallies.flush(outcome::elapsed(now));
+        }
+        self.flush(&mut outgoing.outbox);
+    }
+
+    /// Answers a batch that contains PROXY protocol headers, without the fast path. Responses go to
+    /// the senders of the datagrams.
+    #[cold]
+    fn answer_proxied<P: PeerAddr>(
+        &self,
+        batch: &FastPathContext<'_>,
+        proxies: &TrustedProxies,
+        inbox: &ReceiveBatch<P>,
+        now: Instant,
+        outgoing: &mut WorkerOutput<P>,
+        scratch: &mut WorkerScratch,
+    ) {
+        let WorkerScratch {
+            response,
+            missed,
+            tallies,
+            ..
+        } = scratch;
+        for_each_catching_panics(inbox.queries().iter(), |query| {
+            let octets = inbox.octets(query);
+            let checked = proxies.check(query.peer.ip(), octets, &self.shared.families);
+            let ProxyCheck::Accepted { length, client } = checked else {
+                return self.shared.families.malformed.inc();
+            };
+            let mut received = self.received(query, octets.get(length..).unwrap_or_default(), now);
+            received.client = client.unwrap_or(received.client);
+            let limiter = batch.routing.settings().rate_limiter.as_ref();
+            if let Some(limiter) = limiter.filter(|it| it.is_remote(received.client.ip())) {
+                let query = RemoteQuery {
+                    datagram: query,
+                    received,
+                    read: None,
+                };
+                self.answer_remote(batch, limiter, query, (response, tallies), outgoing);
+                return self.flush_if_full(&mut outgoing.outbox);
+            }
+            match handle::continue_after_fast_path(
+                batch,
+                FastPathResult::Fallback,
+                || received,
+                response,
+                missed,
+                tallies,
+            ) {
+                HandleResult::Respond => outgoing.outbox.push(response, query.peer, query.local),
+                HandleResult::Resolve(pending) => {
+                    self.resolve(*pending, missed.as_ref(), query, outgoing)
+                }
+                HandleResult::NoResponse | HandleResult::Transfer(_) => {}
+            }
+            self.flush_if_full(&mut outgoing.outbox);
+        });
+    }
+
+    /// Sends the queued responses if the outbox has no room for another one.
+    #[inline]
+    fn flush_if_full<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
+        if outbox.is_full() {
+            self.flush(outbox);
+        }
+    }
+
+    /// Sends clients the answers that have arrived for inline queries. With `may_block`, it first
+    /// waits for the next answer or query.
+    fn relay_answers<P: PeerAddr>(
+        &self,
+        outgoing: &mut WorkerOutput<P>,
+        may_block: bool,
+        scratch: &mut WorkerScratch,
+    ) {
+        let WorkerOutput {
+            outbox,
+            forwarder,
+            is_stopping,
+            ..
+        } = outgoing;
+        let WorkerScratch {
+            response, tallies, ..
+        } = scratch;
+        *is_stopping = self.stop.is_cancelled();
+        for_each_catching_panics(std::iter::once(()), |()| {
+            let each = |forwarded: ForwardedQuery<P>, arrival| match arrival {
+                InlineOutcome::Answer { answer, at } => {
+                    response.clear();
+                    let tallies = Some(&mut *tallies);
+                    forwarded
+                        .pending
+                        .respond(&self.shared, Ok(answer), at, tallies, response);
+                    outbox.push(response, forwarded.peer, forwarded.local);
+                    if outbox.is_full() {
+                        self.flush(outbox);
+                    }
+                }
+                InlineOutcome::Unfinished(started) => self.hand_off(forwarded, Some(started)),
+            };
+            if *is_stopping {
+                forwarder.hand_over_all(each);
+            } else {
+                forwarder.poll(may_block.then(|| self.socket.as_fd()), each);
+            }
+        });
+        if tallies.has_any() {
+            tallies.flush(Duration::ZERO);
+        }
+        self.flush(outbox);
+    }
+
+    /// Attaches the reception details of a datagram to its `message`.
+    fn received<'a, P: PeerAddr>(
+        &self,
+        query: &QueryDatagram<P>,
+        message: &'a [u8],
+        now: Instant,
+    ) -> ReceivedMessage<'a> {
+        let ip = query
+            .local
+            .map_or_else(|| self.bound.ip(), |local| local.ip);
+        ReceivedMessage {
+            message,
+            client: SocketAddr::new(query.peer.ip(), query.peer.to_std().port()),
+            local: SocketAddr::new(ip.to_canonical(), self.bound.port()),
+            transport: Transport::Udp,
+            tcp_idle: 0,
+            now,
+            snapshot_time: now,
+            aliases: 0,
+            is_signed: false,
+        }
+    }
+
+    /// Forwards a pending query inline if possible, and otherwise on the query runtime.
+    fn resolve<P: PeerAddr>(
+        &self,
+        pending: PendingQuery,
+        missed: Option<&Question>,
+        query: &QueryDatagram<P>,
+        outgoing: &mut WorkerOutput<P>,
+    ) {
+        let forwarded = ForwardedQuery {
+            pending,
+            peer: query.peer,
+            local: query.local,
+        };
+        let declined = match missed {
+            Some(question) if !outgoing.is_stopping => {
+                outgoing.forwarder.forward(question, forwarded)
+            }
+            _ => Err(forwarded),
+        };
+        if let Err(forwarded) = declined {
+            self.hand_off(forwarded, None);
+        }
+    }
+
+    /// Hands a query to the query runtime, with the exchange that the inline forwarder has
+    /// `started`, if any.
+    fn hand_off<P: PeerAddr>(
+        &self,
+        forwarded: ForwardedQuery<P>,
+        started: Option<Box<UnfinishedQuery>>,
+    ) {
+        let respond = self.sender(forwarded.peer.to_std(), forwarded.local);
+        self.queries
+            .spawn(&self.shared, Box::new(forwarded.pending), started, respond);
+    }
+
+    /// Returns a function that sends one response from another thread.
+    fn sender(&self, peer: SocketAddr, local: Option<LocalAddress>) -> impl FnOnce(&[u8]) + use<> {
+        let socket = Arc::clone(&self.socket);
+        let errors = self.shared.families.send_errors.clone();
+        move |response| {
+            if !send(&socket, response, peer, local) {
+                errors.inc();
+            }
+        }
+    }
+
+    fn flush<P: PeerAddr>(&self, outbox: &mut SendBatch<P>) {
+        let lost = outbox.flush(&self.socket);
+        if lost > 0 {
+            self.shared.families.send_errors.inc_by(lost);
+        }
+    }
+}
+
+/// The number of batches between two cleanups of upstream sockets that must not be reused. A
+/// cleanup also runs whenever the worker is idle.
+const CLEANUP_INTERVAL_BATCHES: u32 = 1024;
+
+/// Sends one response, and returns whether the kernel accepted it.
+fn send(
+    socket: &UdpSocket,
+    response: &[u8],
+    peer: SocketAddr,
+    local: Option<LocalAddress>,
+) -> bool {
+    let control = SendControl { local, segment: 0 };
+    match peer {
+        SocketAddr::V4(v4) => send_one(socket, response, &SockaddrIn::from(v4), control),
+        SocketAddr::V6(v6) => send_one(socket, response, &SockaddrIn6::from(v6), control),
+    }
+}

@@ -1,0 +1,92 @@
+//! Answers UDP queries from outside the local networks, within the [rate limits](crate::listen::rrl).
+
+use std::sync::Arc;
+
+use portolan_proto::Query as DnsQuery;
+use portolan_proto::Rcode;
+use portolan_proto::ResponseWriter;
+
+use super::UdpWorker;
+use super::WorkerOutput;
+use super::inbox::QueryDatagram;
+use super::peer::PeerAddr;
+use crate::clock::now;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::fast::ParsedQuery;
+use crate::listen::rrl::RateLimiter;
+use crate::metrics::tally::WorkerMetrics;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::handle::{self};
+use crate::pipeline::received::ReceivedMessage;
+
+/// A UDP query from a client outside the local networks, to which rate limits apply.
+pub(super) struct RemoteQuery<'a, 'm, 's, P> {
+    /// The datagram, whose sender gets the response. Behind a proxy that is not the client.
+    pub(super) datagram: &'a QueryDatagram<P>,
+    pub(super) received: ReceivedMessage<'a>,
+    /// The query as the fast path has read it, if it may take that path.
+    pub(super) read: Option<ParsedQuery<'a, 'm, 's>>,
+}
+
+impl UdpWorker {
+    /// Answers a remote query. `response` is a scratch buffer.
+    #[inline(never)]
+    pub(super) fn answer_remote<P: PeerAddr>(
+        &self,
+        batch: &FastPathContext<'_>,
+        limiter: &Arc<RateLimiter>,
+        query: RemoteQuery<'_, '_, '_, P>,
+        (response, tallies): (&mut Vec<u8>, &mut WorkerMetrics),
+        outgoing: &mut WorkerOutput<P>,
+    ) {
+        let RemoteQuery {
+            datagram,
+            received,
+            read,
+        } = query;
+        let (peer, local) = (datagram.peer, datagram.local);
+        response.clear();
+        let Some(admission) = limiter.admit(batch.routing.zones(), &received) else {
+            return;
+        };
+        let step = if admission.is_malformed
+            && let Ok(query) = DnsQuery::read(received.message)
+        {
+            self.shared.families.malformed.inc();
+            ResponseWriter::header_only(response, query.id, query.flags, Rcode::FORMERR);
+            HandleResult::Respond
+        } else {
+            let (size, client) = (received.message.len(), received.client.ip());
+            let fast_path = read.map_or(FastPathResult::Fallback, |read| {
+                batch.answer(read, size, client, tallies, response)
+            });
+            handle::continue_after_fast_path(
+                batch,
+                fast_path,
+                || received,
+                response,
+                &mut None,
+                tallies,
+            )
+        };
+        match step {
+            HandleResult::Respond => {
+                if admission.finish(response, received.now) {
+                    outgoing.outbox.push(response, peer, local);
+                }
+            }
+            HandleResult::Resolve(pending) => {
+                let send = self.sender(peer.to_std(), local);
+                self.queries
+                    .spawn(&self.shared, pending, None, move |response| {
+                        let mut response = response.to_vec();
+                        if admission.finish(&mut response, now()) {
+                            send(&response);
+                        }
+                    });
+            }
+            HandleResult::NoResponse | HandleResult::Transfer(_) => {}
+        }
+    }
+}

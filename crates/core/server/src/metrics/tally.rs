@@ -1,0 +1,290 @@
+//! Per-worker metrics, which are added to the shared metrics once per batch.
+//!
+//! If all workers wrote to shared counters, they would contend for cache lines several times per
+//! query. Each worker counts locally and flushes after each batch, so a scrape misses at most the
+//! current batch.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_proto::Rcode;
+use portolan_proto::Rtype;
+
+use crate::QueryEvent;
+use crate::Transport;
+use crate::metrics::BlockMetrics;
+use crate::metrics::TYPE_COUNT;
+use crate::metrics::histogram::LocalHistogram;
+use crate::metrics::nanoseconds;
+use crate::metrics::octets;
+use crate::metrics::type_index;
+
+/// The metrics that one UDP worker has accumulated since its last flush, by server block.
+#[derive(Default)]
+pub(crate) struct WorkerMetrics(Vec<BlockTally>);
+
+/// The metrics that one UDP worker has accumulated for one server block.
+struct BlockTally {
+    /// The shared metrics that the counts are flushed to.
+    metrics: Arc<BlockMetrics>,
+    duration: LocalHistogram,
+    request_size: LocalHistogram,
+    response_size: LocalHistogram,
+    /// Whether any query was counted since the last flush.
+    has_any: bool,
+    /// The number of queries whose duration is that of the whole batch.
+    queries: u64,
+    /// The number of queries with the DO bit set.
+    dnssec_ok: u64,
+    /// Requests by family and type.
+    requests: [u64; 2 * TYPE_COUNT],
+    /// A bit mask of the nonzero entries of `requests`.
+    requested: u64,
+    /// The current run of responses with the same code and directive, and its length.
+    responses: Option<(Rcode, &'static str, u64)>,
+    /// The number of batches since the last one with a query for this block.
+    idle: u32,
+}
+
+/// The number of batches without a query after which a block's tally is dropped, because a reload
+/// may have removed the block.
+const MAX_IDLE_BATCHES: u32 = 1024;
+
+const _: () = assert!(2 * TYPE_COUNT <= u64::BITS as usize, "each has a bit");
+
+/// The properties of one query that the metrics record.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QuerySample {
+    /// Whether the query arrived over IPv6.
+    pub(crate) v6: bool,
+    pub(crate) qtype: Rtype,
+    /// Whether DO is set.
+    pub(crate) dnssec_ok: bool,
+    /// The size of the query, in octets.
+    pub(crate) request: usize,
+    /// The size of the response, in octets.
+    pub(crate) response: usize,
+    /// Code of the response, if there is one.
+    pub(crate) rcode: Option<Rcode>,
+    /// Directive that answered.
+    pub(crate) plugin: &'static str,
+    /// The query's own duration; `None` to use that of the batch.
+    pub(crate) duration: Option<Duration>,
+}
+
+impl WorkerMetrics {
+    /// Records one UDP query for the block that owns `metrics`.
+    #[inline]
+    pub(crate) fn observe(&mut self, metrics: &Arc<BlockMetrics>, count: QuerySample) {
+        let is_same = |tally: &BlockTally| Arc::ptr_eq(&tally.metrics, metrics);
+        let index = self.0.iter().position(is_same).unwrap_or_else(|| {
+            self.0.push(BlockTally::new(Arc::clone(metrics)));
+            self.0.len() - 1
+        });
+        if let Some(tally) = self.0.get_mut(index) {
+            tally.observe(count);
+        }
+    }
+
+    /// Adds all counts to the shared metrics. `duration` applies to each query of the batch that
+    /// has no duration of its own.
+    pub(crate) fn flush(&mut self, duration: Duration) {
+        self.0.retain_mut(|tally| {
+            tally.flush(duration);
+            tally.idle < MAX_IDLE_BATCHES
+        });
+    }
+
+    /// Returns whether there are counts to flush.
+    pub(crate) fn has_any(&self) -> bool {
+        self.0.iter().any(|tally| tally.has_any)
+    }
+}
+
+impl QuerySample {
+    /// Extracts the sample from a query event.
+    pub(crate) fn from_event(event: &QueryEvent<'_>) -> Self {
+        Self {
+            v6: event.client.is_ipv6(),
+            qtype: event.query.qtype,
+            dnssec_ok: event.query.dnssec_ok(),
+            request: event.query.size,
+            response: event.response.len(),
+            rcode: event.rcode,
+            plugin: event.plugin,
+            duration: Some(event.duration).filter(|duration| !duration.is_zero()),
+        }
+    }
+}
+
+impl BlockTally {
+    fn new(metrics: Arc<BlockMetrics>) -> Self {
+        let (request_size, response_size) = metrics.size_histograms(Transport::Udp);
+        Self {
+            duration: metrics.duration().local(),
+            request_size: request_size.local(),
+            response_size: response_size.local(),
+            has_any: false,
+            queries: 0,
+            dnssec_ok: 0,
+            requests: [0; 2 * TYPE_COUNT],
+            requested: 0,
+            responses: None,
+            idle: 0,
+            metrics,
+        }
+    }
+
+    #[inline]
+    fn observe(&mut self, count: QuerySample) {
+        self.has_any = true;
+        match count.duration {
+            Some(duration) => self.duration.observe(nanoseconds(duration), 1),
+            None => self.queries += 1,
+        }
+        self.dnssec_ok += u64::from(count.dnssec_ok);
+        let index =
+            usize::from(count.v6) * TYPE_COUNT + type_index(count.qtype).min(TYPE_COUNT - 1);
+        self.requests[index] += 1;
+        self.requested |= 1 << index;
+        self.request_size.observe(octets(count.request), 1);
+        self.response_size.observe(octets(count.response), 1);
+        let Some(rcode) = count.rcode else {
+            self.metrics.count_dropped(count.plugin);
+            return;
+        };
+        match &mut self.responses {
+            // Comparing pointers is enough: equal strings at different addresses only cause an
+            // extra flush.
+            Some((code, plugin, same)) if *code == rcode && std::ptr::eq(*plugin, count.plugin) => {
+                *same += 1;
+            }
+            _ => {
+                self.flush_responses();
+                self.responses = Some((rcode, count.plugin, 1));
+            }
+        }
+    }
+
+    /// Adds the counts to the block's shared metrics and resets them.
+    fn flush(&mut self, duration: Duration) {
+        if !std::mem::take(&mut self.has_any) {
+            self.idle += 1;
+            return;
+        }
+        self.idle = 0;
+        let queries = std::mem::take(&mut self.queries);
+        self.duration.observe(nanoseconds(duration), queries);
+        let (request_size, response_size) = self.metrics.size_histograms(Transport::Udp);
+        self.duration.flush(self.metrics.duration());
+        self.request_size.flush(request_size);
+        self.response_size.flush(response_size);
+        self.flush_responses();
+        if self.dnssec_ok > 0 {
+            self.metrics
+                .count_dnssec_ok(std::mem::take(&mut self.dnssec_ok));
+        }
+        while self.requested != 0 {
+            let index = self.requested.trailing_zeros() as usize;
+            self.requested &= !(1 << index);
+            let (v6, rtype) = (index >= TYPE_COUNT, index % TYPE_COUNT);
+            let counter = self.metrics.request_counter(Transport::Udp, v6, rtype);
+            counter.inc_by(std::mem::take(&mut self.requests[index]));
+        }
+    }
+
+    /// Adds the current run of equal responses to the shared metrics.
+    fn flush_responses(&mut self) {
+        if let Some((rcode, plugin, count)) = self.responses.take() {
+            let rcode = rcode.mnemonic().unwrap_or("other");
+            self.metrics.count_responses(rcode, plugin, count);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_proto::Query;
+    use prometheus::Encoder as _;
+    use prometheus::Registry;
+    use prometheus::TextEncoder;
+
+    use super::*;
+    use crate::Families;
+    use crate::pipeline::outcome;
+    use crate::testing::query;
+    use crate::testing::received;
+
+    #[test]
+    fn batched_counts_equal_individually_recorded_ones() {
+        let kinds = [
+            ("a.test", Rtype::A, Some(Rcode::NOERROR), "hosts"),
+            ("b.test", Rtype::A, Some(Rcode::NOERROR), "hosts"),
+            ("a.test", Rtype::AAAA, Some(Rcode::NXDOMAIN), "hosts"),
+            ("a.test", Rtype::A, Some(Rcode::NOERROR), "docker-cluster"),
+            ("a.test", Rtype(999), None, "hosts"),
+            ("a.test", Rtype::A, Some(Rcode::NOERROR), "hosts"),
+        ];
+        let duration = Duration::from_micros(300);
+        let mut texts = Vec::new();
+        for is_tallied in [false, true] {
+            let registry = Registry::new();
+            let families = Families::register(&registry).unwrap();
+            let metrics = families.block("dns://:54", ".", "");
+            let mut tallies = WorkerMetrics::default();
+            for _ in 0..3 {
+                for (name, qtype, rcode, plugin) in kinds {
+                    let message = query(name, qtype);
+                    let read = Query::read(&message).unwrap();
+                    let received = received(&message, Transport::Udp);
+                    let mut event = outcome::event(&read, &received, plugin, rcode, &message, None);
+                    event.duration = duration;
+                    if is_tallied {
+                        tallies.observe(&metrics, QuerySample::from_event(&event));
+                    } else {
+                        metrics.observe(&event);
+                    }
+                }
+                assert_eq!(tallies.has_any(), is_tallied);
+                tallies.flush(duration);
+                assert!(!tallies.has_any());
+            }
+            let mut text = Vec::new();
+            TextEncoder::new()
+                .encode(&registry.gather(), &mut text)
+                .unwrap();
+            texts.push(String::from_utf8(text).unwrap());
+        }
+        assert_eq!(texts[0], texts[1]);
+        assert!(texts[1].contains("coredns_dns_request_duration_seconds_count"));
+    }
+
+    #[test]
+    fn tallies_of_removed_blocks_are_dropped() {
+        let families = Families::register(&Registry::new()).unwrap();
+        let metrics = ["dns://:54", "dns://:55"].map(|server| families.block(server, ".", ""));
+        let message = query("a.test", Rtype::A);
+        let read = Query::read(&message).unwrap();
+        let received = received(&message, Transport::Udp);
+        let event = outcome::event(&read, &received, "", Some(Rcode::NOERROR), &[], None);
+        // Both workers hold references, so that neither holds the only one.
+        let mut workers = [WorkerMetrics::default(), WorkerMetrics::default()];
+        for tallies in &mut workers {
+            for metrics in &metrics {
+                tallies.observe(metrics, QuerySample::from_event(&event));
+            }
+            tallies.flush(Duration::ZERO);
+        }
+        let [gone, kept] = metrics;
+        let weak = Arc::downgrade(&gone);
+        drop(gone);
+        for tallies in &mut workers {
+            for _ in 0..MAX_IDLE_BATCHES {
+                tallies.observe(&kept, QuerySample::from_event(&event));
+                tallies.flush(Duration::ZERO);
+            }
+        }
+        assert!(weak.upgrade().is_none());
+        assert_eq!(Arc::strong_count(&kept), 3);
+    }
+}

@@ -1,0 +1,216 @@
+//! The general path: turns a received message into a response, or into a pending query for
+//! upstreams.
+
+mod notify;
+mod signed;
+mod transfer;
+
+use std::sync::Arc;
+
+use portolan_forward::Question;
+use portolan_proto::Opcode;
+use portolan_proto::Query;
+use portolan_proto::QueryReadError;
+use portolan_proto::Rcode;
+use portolan_proto::ResponseWriter;
+use portolan_table::TableSnapshot;
+
+use crate::ListenerRouting;
+use crate::RuntimeBlock;
+use crate::clock::now;
+use crate::fast::FastPathContext;
+use crate::fast::FastPathResult;
+use crate::metrics::tally::WorkerMetrics;
+use crate::pipeline;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
+use crate::pipeline::received::response_params;
+use crate::pipeline::stages::StageRunner;
+use crate::pipeline::writer;
+use crate::zones::transfer::OutgoingTransfer;
+
+/// The result of handling a message, which determines the listener's next action.
+#[derive(Debug)]
+pub(crate) enum HandleResult {
+    /// The response is in the buffer.
+    Respond,
+    /// No response is to be sent.
+    NoResponse,
+    /// The first message of a zone transfer is in the buffer, and more follow.
+    Transfer(Box<OutgoingTransfer>),
+    /// The query has to wait, usually for an upstream. If it is known to have missed the cache, its
+    /// question is in the `missed` buffer.
+    Resolve(Box<PendingQuery>),
+}
+
+/// Handles one message as far as possible without an upstream, writing any response to `out`.
+pub(crate) fn handle(
+    shared: &ServerState,
+    routing: &ListenerRouting,
+    snapshot: &TableSnapshot,
+    received: &ReceivedMessage<'_>,
+    out: &mut Vec<u8>,
+    missed: &mut Option<Question>,
+    tallies: Option<&mut WorkerMetrics>,
+) -> HandleResult {
+    *missed = None;
+    let query = match Query::read(received.message) {
+        Ok(query) => query,
+        Err(error) => {
+            if let QueryReadError::Answer { flags, .. } = error
+                && flags.opcode() == Opcode::NOTIFY
+                && let Some(step) = notify::answer(routing, received, out)
+            {
+                return step;
+            }
+            shared.families.malformed.inc();
+            return match error {
+                QueryReadError::Ignore => HandleResult::NoResponse,
+                QueryReadError::Answer { id, flags, rcode } => {
+                    ResponseWriter::header_only(out, id, flags, rcode);
+                    HandleResult::Respond
+                }
+            };
+        }
+    };
+    let block = routing.find(&received.request(&query));
+    let block = block.map(|(_, block)| block);
+    // RFC 6891 §6.1.3: only EDNS version 0 is supported, whatever the question.
+    let is_supported_version = query.edns.is_none_or(|edns| edns.version == 0);
+    let mut signing = None;
+    if let Some(block) = block.filter(|_| is_supported_version) {
+        match signed::verify(block, &query, received, out) {
+            Ok(verified) => signing = verified,
+            Err(outcome) => {
+                outcome.report(block.hooks(), tallies, &query, received, out);
+                return HandleResult::Respond;
+            }
+        }
+        if let Some(transfers) = block.transfer_handler_for(&query) {
+            let (outcome, step) = transfer::begin(block, transfers, &query, received, signing, out);
+            outcome.report(block.hooks(), tallies, &query, received, out);
+            return step;
+        }
+    }
+    let received = &ReceivedMessage {
+        is_signed: signing.is_some(),
+        ..*received
+    };
+    let mut refuse = |rcode| {
+        let frame = response_params(block.map(|block| &**block), &query, received);
+        writer::empty(out, &query, &frame, rcode, false);
+        Ok(QueryOutcome::answered("", rcode))
+    };
+    let decision = match block {
+        _ if !is_supported_version => refuse(Rcode::BADVERS),
+        None => refuse(Rcode::REFUSED),
+        Some(block) => pipeline::run(shared, snapshot, block, &query, received, out, missed),
+    };
+    match decision {
+        Ok(outcome) => {
+            let hooks = block.map_or_else(|| routing.unrouted(), |block| block.hooks());
+            outcome.report(hooks, tallies, &query, received, out);
+            if outcome.rcode.is_none() {
+                return HandleResult::NoResponse;
+            }
+            if let Some(signing) = &mut signing {
+                signing.sign(out);
+            }
+            HandleResult::Respond
+        }
+        Err(pending) if let Some(signing) = signing => {
+            // The inline forwarder cannot sign responses.
+            *missed = None;
+            HandleResult::Resolve(pending.signed(signing))
+        }
+        Err(pending) => HandleResult::Resolve(pending),
+    }
+}
+
+/// Continues a batched message according to its fast-path result. A fast-path response is already
+/// in the buffer.
+pub(crate) fn continue_after_fast_path<'m>(
+    batch: &FastPathContext<'_>,
+    fast_path: FastPathResult<'_>,
+    received: impl FnOnce() -> ReceivedMessage<'m>,
+    out: &mut Vec<u8>,
+    missed: &mut Option<Question>,
+    tallies: &mut WorkerMetrics,
+) -> HandleResult {
+    let FastPathContext {
+        shared,
+        routing,
+        snapshot,
+    } = *batch;
+    match fast_path {
+        FastPathResult::Response => HandleResult::Respond,
+        FastPathResult::Upstreams(block) => {
+            forward(shared, snapshot, block, &received(), out, missed, tallies)
+        }
+        FastPathResult::Fallback => {
+            let tallies = Some(tallies);
+            handle(shared, routing, snapshot, &received(), out, missed, tallies)
+        }
+    }
+}
+
+/// Handles a simple query that the fast path routed to the upstreams of `block`: answers from the
+/// cache, or returns a pending query.
+fn forward(
+    shared: &ServerState,
+    snapshot: &TableSnapshot,
+    block: &Arc<RuntimeBlock>,
+    received: &ReceivedMessage<'_>,
+    out: &mut Vec<u8>,
+    missed: &mut Option<Question>,
+    tallies: &mut WorkerMetrics,
+) -> HandleResult {
+    // Borrow the query from the result, because it is too large to move.
+    let query = Query::read(received.message);
+    let (Ok(query), Some(resolver)) = (&query, block.resolver()) else {
+        // Unreachable: a simple query always parses, and a block that forwards has a resolver.
+        shared.families.malformed.inc();
+        return HandleResult::NoResponse;
+    };
+    let stages = StageRunner::new(shared, snapshot, block, query, received, pipeline::run);
+    match stages.forward(resolver, out, missed) {
+        Ok(outcome) => {
+            outcome.report(block.hooks(), Some(tallies), query, received, out);
+            HandleResult::Respond
+        }
+        Err(pending) => HandleResult::Resolve(pending),
+    }
+}
+
+/// Runs a waiting query through its block again, because a source may have its name by now.
+pub(crate) fn retry(
+    shared: &ServerState,
+    block: &Arc<RuntimeBlock>,
+    received: &ReceivedMessage<'_>,
+    out: &mut Vec<u8>,
+) -> HandleResult {
+    let query = Query::read(received.message);
+    let Ok(query) = &query else {
+        // Unreachable: the query has been parsed before.
+        return HandleResult::NoResponse;
+    };
+    let received = &ReceivedMessage {
+        snapshot_time: now(),
+        ..*received
+    };
+    let snapshot = shared.table.load();
+    match pipeline::run(shared, &snapshot, block, query, received, out, &mut None) {
+        Ok(outcome) => {
+            outcome.report(block.hooks(), None, query, received, out);
+            outcome
+                .rcode
+                .map_or(HandleResult::NoResponse, |_| HandleResult::Respond)
+        }
+        Err(pending) => HandleResult::Resolve(pending),
+    }
+}
+
+#[cfg(test)]
+mod tests;

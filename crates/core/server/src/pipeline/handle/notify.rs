@@ -1,0 +1,44 @@
+//! Handling of incoming NOTIFY messages, which announce that a zone has changed.
+
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+
+use crate::ListenerRouting;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::handle::signed;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::response_params;
+use crate::pipeline::writer;
+
+/// Answers a NOTIFY message. Returns `None` if the message is not a valid NOTIFY or its block
+/// accepts none.
+pub(super) fn answer(
+    routing: &ListenerRouting,
+    received: &ReceivedMessage<'_>,
+    out: &mut Vec<u8>,
+) -> Option<HandleResult> {
+    let query = Query::read_notify(received.message).ok()?;
+    let (_, block) = routing.find(&received.request(&query))?;
+    let notified = block.notify_handler()?;
+    let (outcome, signing) = match signed::verify(block, &query, received, out) {
+        Err(outcome) => (outcome, None),
+        Ok(signing) => {
+            let (apex, from) = (query.qname.to_name(), received.client.ip());
+            let is_accepted = notified.on_notify(&apex, from);
+            let rcode = if is_accepted {
+                Rcode::NOERROR
+            } else {
+                Rcode::REFUSED
+            };
+            let frame = response_params(Some(block), &query, received);
+            writer::empty(out, &query, &frame, rcode, is_accepted);
+            (QueryOutcome::answered("secondary", rcode), signing)
+        }
+    };
+    outcome.report(block.hooks(), None, &query, received, out);
+    if let Some(mut signing) = signing {
+        signing.sign(out);
+    }
+    Some(HandleResult::Respond)
+}

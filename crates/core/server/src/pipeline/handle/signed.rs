@@ -1,0 +1,40 @@
+//! TSIG verification of incoming messages.
+
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+use portolan_tsig::unix_seconds;
+
+use crate::RuntimeBlock;
+use crate::block::tsig::ResponseSigner;
+use crate::block::tsig::TsigRejection;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::response_params;
+use crate::pipeline::writer;
+
+/// Verifies a message against the TSIG policy of `block`. Returns the signer for the response if
+/// the message was signed. On error, the response for the client is already in `out`.
+pub(super) fn verify(
+    block: &RuntimeBlock,
+    query: &Query<'_>,
+    received: &ReceivedMessage<'_>,
+    out: &mut Vec<u8>,
+) -> Result<Option<ResponseSigner>, QueryOutcome> {
+    let Some(tsig) = block.tsig() else {
+        return Ok(None);
+    };
+    let frame = response_params(Some(block), query, received);
+    let unsigned = match tsig.verify(query, received.message, frame.limit) {
+        Ok(signing) => return Ok(signing),
+        Err(unsigned) => unsigned,
+    };
+    let (rcode, reason) = match &unsigned {
+        TsigRejection::Missing => (Rcode::REFUSED, "the query is not signed"),
+        TsigRejection::Refused(refusal) => (refusal.rcode(), refusal.reason()),
+    };
+    writer::empty(out, query, &frame, rcode, false);
+    if let TsigRejection::Refused(refusal) = unsigned {
+        refusal.append(out, unix_seconds());
+    }
+    Err(QueryOutcome::answered("tsig", rcode).with_error(reason))
+}

@@ -1,0 +1,59 @@
+//! Handling of AXFR and IXFR requests.
+
+use std::sync::Arc;
+
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+
+use crate::RuntimeBlock;
+use crate::block::tsig::ResponseSigner;
+use crate::pipeline;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::response_params;
+use crate::pipeline::writer;
+use crate::zones::transfer::OutgoingTransfer;
+use crate::zones::transfer::TransferDecision;
+use crate::zones::transfer::TransferHandler;
+
+/// Starts a zone transfer by writing its first message to `out`, or writes the error response.
+pub(super) fn begin(
+    block: &RuntimeBlock,
+    transfers: &Arc<TransferHandler>,
+    query: &Query<'_>,
+    received: &ReceivedMessage<'_>,
+    mut signing: Option<ResponseSigner>,
+    out: &mut Vec<u8>,
+) -> (QueryOutcome, HandleResult) {
+    let plugin = "transfer";
+    let passed = pipeline::check_query_filters(block, query, received, out);
+    let decision = passed.map(|()| {
+        let key = signing.as_ref().map(ResponseSigner::key);
+        let serial = query.serial(received.message);
+        transfers.decide(&received.request(query), key, serial)
+    });
+    let outcome = match decision {
+        Ok(TransferDecision::Granted(grant)) => {
+            let client = received.client.ip();
+            let mut sending = OutgoingTransfer::new(transfers, query, grant, client, signing);
+            sending.next(out);
+            let step = match received.transport.carries_transfers() {
+                false => HandleResult::Respond,
+                true => HandleResult::Transfer(Box::new(sending)),
+            };
+            return (QueryOutcome::answered(plugin, Rcode::NOERROR), step);
+        }
+        Ok(TransferDecision::Denied(rcode)) => {
+            let frame = response_params(Some(block), query, received);
+            writer::empty(out, query, &frame, rcode, false);
+            QueryOutcome::answered(plugin, rcode)
+        }
+        Err(outcome) if outcome.rcode.is_none() => return (outcome, HandleResult::NoResponse),
+        Err(outcome) => outcome,
+    };
+    if let Some(signing) = &mut signing {
+        signing.sign(out);
+    }
+    (outcome, HandleResult::Respond)
+}

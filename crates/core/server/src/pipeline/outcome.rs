@@ -1,0 +1,126 @@
+//! The outcome of a query, and its reporting to metrics and logs.
+
+use std::borrow::Cow;
+use std::time::Duration;
+use std::time::Instant;
+
+use portolan_proto::Ede;
+use portolan_proto::Flags;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+
+use crate::BlockHooks;
+use crate::QueryEvent;
+use crate::metrics::tally::QuerySample;
+use crate::metrics::tally::WorkerMetrics;
+use crate::pipeline::received::ReceivedMessage;
+
+/// The outcome of a query in a server block: the answering directive, the response code and any
+/// error.
+#[derive(Debug)]
+pub(crate) struct QueryOutcome {
+    /// The directive that answered.
+    pub(crate) plugin: &'static str,
+    /// The code of the response in the buffer; `None` if no response is sent.
+    pub(crate) rcode: Option<Rcode>,
+    /// The message for the error log, if any.
+    pub(crate) error: Option<Cow<'static, str>>,
+    /// The extended DNS error of the response, with its text.
+    pub(crate) ede: Option<(Ede, Cow<'static, str>)>,
+}
+
+impl QueryOutcome {
+    /// Creates an outcome with a response and nothing for the error log.
+    pub(crate) fn answered(plugin: &'static str, rcode: Rcode) -> Self {
+        Self {
+            plugin,
+            rcode: Some(rcode),
+            error: None,
+            ede: None,
+        }
+    }
+
+    /// Adds a message for the error log.
+    pub(crate) fn with_error(self, error: impl Into<Cow<'static, str>>) -> Self {
+        Self {
+            error: Some(error.into()),
+            ..self
+        }
+    }
+
+    /// Reports the outcome to the block's metrics and logs.
+    pub(crate) fn report(
+        &self,
+        hooks: &BlockHooks,
+        tallies: Option<&mut WorkerMetrics>,
+        query: &Query<'_>,
+        received: &ReceivedMessage<'_>,
+        out: &[u8],
+    ) {
+        let response = self.rcode.map_or(&[][..], |_| out);
+        let mut event = event(query, received, self.plugin, self.rcode, response, None);
+        // Queries in a batch are timed once for the whole batch, unless the query log needs each
+        // duration.
+        if tallies.is_none() || hooks.log.is_some() {
+            event.duration = elapsed(received.now);
+        }
+        observe(hooks, &event, self.error.as_deref(), tallies);
+    }
+}
+
+/// Builds the log event for a query and its response, with a duration of zero.
+pub(crate) fn event<'a>(
+    query: &'a Query<'a>,
+    received: &ReceivedMessage<'a>,
+    plugin: &'static str,
+    rcode: Option<Rcode>,
+    response: &'a [u8],
+    upstream: Option<&'a str>,
+) -> QueryEvent<'a> {
+    let flags = match response.get(2..4) {
+        Some([high, low]) => u16::from_be_bytes([*high, *low]),
+        _ => 0,
+    };
+    QueryEvent {
+        query,
+        message: received.message,
+        client: received.client,
+        local: received.local,
+        transport: received.transport,
+        rcode,
+        flags: Flags(flags),
+        response,
+        plugin,
+        upstream,
+        duration: Duration::ZERO,
+    }
+}
+
+/// Passes an event to the block's hooks. Metrics are updated directly, or accumulated in the
+/// worker's `tallies` if given.
+pub(crate) fn observe(
+    hooks: &BlockHooks,
+    event: &QueryEvent<'_>,
+    error: Option<&str>,
+    tallies: Option<&mut WorkerMetrics>,
+) {
+    match (&hooks.metrics, tallies) {
+        (Some(metrics), Some(tallies)) => tallies.observe(metrics, QuerySample::from_event(event)),
+        (Some(metrics), None) => metrics.observe(event),
+        (None, _) => {}
+    }
+    if let (Some(errors), Some(error)) = (&hooks.errors, error) {
+        errors.report(event.query, event.rcode.unwrap_or(Rcode::SERVFAIL), error);
+    }
+    if let Some(log) = &hooks.log {
+        log.log(event);
+    }
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the duration of a query is read off the clock"
+)]
+pub(crate) fn elapsed(since: Instant) -> Duration {
+    Instant::now().saturating_duration_since(since)
+}

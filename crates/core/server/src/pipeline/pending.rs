@@ -1,0 +1,258 @@
+//! Queries that wait for an upstream or for another condition.
+
+mod redirect;
+mod respond;
+
+use std::net::IpAddr;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use portolan_forward::Resolver;
+use portolan_proto::HEADER_LEN;
+use portolan_proto::Message;
+use portolan_proto::Name;
+use portolan_proto::Query;
+use portolan_proto::Rrset;
+use smallvec::SmallVec;
+use tokio::time::sleep_until;
+
+use crate::ResponseRewriter;
+use crate::RuntimeBlock;
+use crate::Transport;
+use crate::block::tsig::ResponseSigner;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::wait_condition::WaitCondition;
+
+/// A query that cannot be answered yet, copied out of the receive buffer with everything needed to
+/// finish it.
+#[derive(Debug)]
+pub(crate) struct PendingQuery {
+    block: Arc<RuntimeBlock>,
+    message: SmallVec<[u8; INLINE_MESSAGE_SIZE]>,
+    /// The length of the question section, in octets.
+    question_len: usize,
+    client: SocketAddr,
+    local: SocketAddr,
+    transport: Transport,
+    /// The idle timeout of the connection, in units of 100 ms.
+    tcp_idle: u16,
+    received_at: Instant,
+    /// The number of CNAMEs that were followed to reach this query.
+    aliases: u8,
+    /// Whether the client's query had a valid TSIG signature.
+    is_signed: bool,
+    /// The directive that answers.
+    plugin: &'static str,
+    /// Local CNAMEs that lead to `target`.
+    chain: Vec<Rrset>,
+    /// The name to resolve, if it differs from the query's name.
+    target: Option<Name>,
+    /// The condition to wait for before the query is processed again.
+    condition: Option<WaitCondition>,
+    /// The queries that this one replaces, innermost first. The last is the client's original
+    /// query.
+    originals: Vec<OriginalQuery>,
+    /// The TSIG signer for the response.
+    signing: Option<Box<ResponseSigner>>,
+    /// A finished response, and the delay before it is sent.
+    delayed: Option<Box<(Message, Duration)>>,
+    /// Whether a response filter may send a follow-up query after seeing the response.
+    may_follow_up: bool,
+}
+
+/// A query that a block received and replaced with another, kept so that the response can be
+/// converted back.
+#[derive(Clone, Debug)]
+pub(crate) struct OriginalQuery {
+    pub(crate) block: Arc<RuntimeBlock>,
+    pub(crate) message: Vec<u8>,
+    /// The rewriters that turn the response into one for this query.
+    pub(crate) reverts: Vec<Arc<dyn ResponseRewriter>>,
+}
+
+impl PendingQuery {
+    pub(crate) fn new(
+        block: Arc<RuntimeBlock>,
+        query: &Query<'_>,
+        received: &ReceivedMessage<'_>,
+        plugin: &'static str,
+        chain: Vec<Rrset>,
+        target: Option<&Name>,
+    ) -> Self {
+        Self {
+            block,
+            message: SmallVec::from_slice(received.message),
+            question_len: query.question.len(),
+            client: received.client,
+            local: received.local,
+            transport: received.transport,
+            tcp_idle: received.tcp_idle,
+            received_at: received.now,
+            aliases: received.aliases,
+            is_signed: received.is_signed,
+            plugin,
+            chain,
+            target: target.cloned(),
+            condition: None,
+            originals: Vec::new(),
+            signing: None,
+            delayed: None,
+            may_follow_up: false,
+        }
+    }
+
+    /// Attaches the TSIG signer for the response.
+    pub(crate) fn signed(mut self: Box<Self>, signing: ResponseSigner) -> Box<Self> {
+        self.signing = Some(Box::new(signing));
+        self
+    }
+
+    /// Takes the TSIG signer, for the caller that sends the response.
+    pub(crate) fn take_signing(&mut self) -> Option<Box<ResponseSigner>> {
+        self.signing.take()
+    }
+
+    /// Attaches a finished response that is sent after a delay.
+    pub(crate) fn with_delayed_response(
+        mut self: Box<Self>,
+        response: Message,
+        after: Duration,
+    ) -> Box<Self> {
+        self.delayed = Some(Box::new((response, after)));
+        self
+    }
+
+    /// Marks that a response filter may send a follow-up query after seeing the response.
+    pub(crate) fn with_follow_up(mut self: Box<Self>) -> Box<Self> {
+        self.may_follow_up = true;
+        self
+    }
+
+    /// Records that this query is a rewritten form of `sent`.
+    pub(crate) fn in_place_of(mut self: Box<Self>, mut sent: OriginalQuery) -> Box<Self> {
+        // If the stages followed a CNAME, its records must be restored as well.
+        if let Some(led) = self.originals.pop() {
+            sent.reverts.extend(led.reverts);
+        }
+        self.originals.push(sent);
+        self
+    }
+
+    /// Records that this query follows a CNAME or referral with which the stage `plugin` answered
+    /// `sent`.
+    pub(crate) fn chased_from(
+        mut self: Box<Self>,
+        plugin: &'static str,
+        sent: OriginalQuery,
+    ) -> Box<Self> {
+        self.plugin = plugin;
+        if self.originals.is_empty() && !self.block.response_filters().is_empty() {
+            self.originals.push(OriginalQuery {
+                block: Arc::clone(&self.block),
+                message: self.message.to_vec(),
+                reverts: Vec::new(),
+            });
+        }
+        self.originals.push(sent);
+        self
+    }
+
+    /// Returns the condition to wait for before the query is processed again, if any.
+    pub(crate) fn wait_condition(&self) -> Option<WaitCondition> {
+        self.condition.clone()
+    }
+
+    /// Makes the query wait for `condition` and then be processed again.
+    pub(crate) fn retry_after(mut self: Box<Self>, condition: WaitCondition) -> Box<Self> {
+        self.condition = Some(condition);
+        self
+    }
+
+    /// Completes when the block's query timeout expires. Never completes if the block has none.
+    pub(crate) async fn timed_out(&self) {
+        match self.origin().0.query_timeout() {
+            Some(timeout) => sleep_until((self.received_at + timeout).into()).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Returns the block that received the client's original query, and that message.
+    fn origin(&self) -> (&Arc<RuntimeBlock>, &[u8]) {
+        match self.originals.last() {
+            Some(sent) => (&sent.block, &sent.message),
+            None => (&self.block, &self.message),
+        }
+    }
+
+    pub(crate) fn block(&self) -> &Arc<RuntimeBlock> {
+        &self.block
+    }
+
+    pub(crate) fn plugin(&self) -> &'static str {
+        self.plugin
+    }
+
+    pub(crate) fn resolver(&self) -> Option<&Resolver> {
+        self.block.resolver()
+    }
+
+    /// Returns the number of limiter permits that the query needs: one, plus one for each 4 KiB of
+    /// its message.
+    pub(crate) fn permits(&self) -> usize {
+        permits_for_size(self.message.len())
+    }
+
+    pub(crate) fn received_at(&self) -> Instant {
+        self.received_at
+    }
+
+    pub(crate) fn client(&self) -> IpAddr {
+        self.client.ip()
+    }
+
+    /// Returns the question section (name, type and class) in wire form.
+    pub(crate) fn octets(&self) -> &[u8] {
+        let question = HEADER_LEN..HEADER_LEN + self.question_len;
+        self.message.get(question).unwrap_or_default()
+    }
+
+    /// Returns the message with its reception details.
+    pub(crate) fn received(&self) -> ReceivedMessage<'_> {
+        ReceivedMessage {
+            message: &self.message,
+            client: self.client,
+            local: self.local,
+            transport: self.transport,
+            tcp_idle: self.tcp_idle,
+            now: self.received_at,
+            snapshot_time: self.received_at,
+            aliases: self.aliases,
+            is_signed: self.is_signed,
+        }
+    }
+}
+
+/// Returns the number of permits for a message of `octets` octets.
+fn permits_for_size(octets: usize) -> usize {
+    octets / OCTETS_PER_PERMIT + 1
+}
+
+/// The inline capacity for a message, in octets. Most queries fit.
+const INLINE_MESSAGE_SIZE: usize = 80;
+
+/// The message size, in octets, that costs one additional permit.
+const OCTETS_PER_PERMIT: usize = 4 << 10;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_query_needs_several_permits() {
+        assert_eq!(permits_for_size(40), 1);
+        assert_eq!(permits_for_size(4_096), 2);
+        assert_eq!(permits_for_size(65_535), 16);
+    }
+}

@@ -1,0 +1,143 @@
+//! Rewriting of CNAME targets in upstream answers.
+
+use std::sync::Arc;
+
+use portolan_forward::ForwardAnswer;
+use portolan_forward::ForwardError;
+use portolan_proto::DecodedReply;
+use portolan_proto::Message;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+
+use super::OriginalQuery;
+use super::PendingQuery;
+use crate::Chase;
+use crate::ResponseRewriter;
+use crate::clock::now;
+use crate::pipeline;
+use crate::pipeline::aliases;
+use crate::pipeline::aliases::CnameChain;
+use crate::pipeline::aliases::MAX_ALIASES;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
+use crate::pipeline::stages::chase::is_unanswered;
+
+impl PendingQuery {
+    /// Returns whether any rule may rewrite a CNAME target in the answer.
+    pub(super) fn may_redirect(&self) -> bool {
+        aliases::may_redirect(self.reverts())
+    }
+
+    /// Returns whether a rule rewrites a CNAME target in `answer`.
+    pub(crate) fn redirects(&self, answer: &ForwardAnswer) -> bool {
+        aliases::redirected(self.reverts(), &answer.message).is_some()
+    }
+
+    /// Rewrites a CNAME target in `answer` and adds the records of the new target. Returns `None`
+    /// if the new target needed an upstream, in which case the response is already in `out`.
+    pub(super) async fn redirect(
+        &self,
+        shared: &ServerState,
+        answer: ForwardAnswer,
+        out: &mut Vec<u8>,
+    ) -> Option<Result<ForwardAnswer, ForwardError>> {
+        let Some(Chase { reply, target, .. }) =
+            aliases::redirected(self.reverts(), &answer.message)
+        else {
+            return Some(Ok(answer));
+        };
+        let query = Query::read(&self.message).ok()?;
+        let with = |reply: &DecodedReply| {
+            let message = reply.to_message(query.question);
+            let message = message.unwrap_or_else(|| answer.message.clone());
+            Some(Ok(ForwardAnswer {
+                message,
+                ..answer.clone()
+            }))
+        };
+        if aliases::is_answered_by_cname(query.qtype) {
+            return with(&reply);
+        }
+        if self.aliases >= MAX_ALIASES {
+            return Some(Err(ForwardError {
+                rcode: Rcode::SERVFAIL,
+                ede: None,
+                message: "the CNAME chain loops or is too long".to_owned(),
+            }));
+        }
+        let message = aliases::query_for_target(&target, &self.message, &query);
+        let target_query = Query::read(&message).ok();
+        let received = self.received();
+        let block_for = |query| self.block.block_for_target(&received.request(query));
+        let (Some(block), Some(target_query)) =
+            (target_query.as_ref().and_then(block_for), &target_query)
+        else {
+            return with(&reply);
+        };
+        loop {
+            let received = ReceivedMessage {
+                message: &message,
+                aliases: self.aliases + 1,
+                snapshot_time: now(),
+                ..self.received()
+            };
+            let result = {
+                let snapshot = shared.table.load();
+                let missed = &mut None;
+                pipeline::run(
+                    shared,
+                    &snapshot,
+                    &block,
+                    target_query,
+                    &received,
+                    out,
+                    missed,
+                )
+            };
+            match result {
+                Ok(outcome) => {
+                    let found = Message::parse(std::mem::take(out)).ok();
+                    let Some(found) = found.filter(|_| !is_unanswered(&outcome)) else {
+                        return with(&reply);
+                    };
+                    let mut whole = DecodedReply::from_message(&found);
+                    CnameChain::from_reply(reply).revert(&mut whole);
+                    return with(&whole);
+                }
+                Err(pending) => match pending.wait_condition() {
+                    Some(condition) => condition.progress().await,
+                    None => {
+                        let pending = self.hand_over_to(pending, reply);
+                        Box::pin(pending.finish(shared, None, out)).await;
+                        return None;
+                    }
+                },
+            }
+        }
+    }
+
+    /// Returns the rewriters that convert the response for the query that this one directly
+    /// replaces.
+    fn reverts(&self) -> &[Arc<dyn ResponseRewriter>] {
+        self.originals.first().map_or(&[], |sent| &sent.reverts)
+    }
+
+    /// Makes `pending`, the query for a rewritten CNAME target, take over from this query.
+    fn hand_over_to(&self, pending: Box<Self>, reply: DecodedReply) -> Box<Self> {
+        let mut pending = pending.chased_from(
+            self.plugin,
+            OriginalQuery {
+                block: Arc::clone(&self.block),
+                message: self.message.to_vec(),
+                reverts: vec![Arc::new(CnameChain::from_reply(reply))],
+            },
+        );
+        let mut sent = self.originals.iter().cloned();
+        if let Some(first) = sent.next() {
+            pending = pending.in_place_of(first);
+        }
+        pending.originals.extend(sent);
+        pending.may_follow_up = self.may_follow_up;
+        pending
+    }
+}

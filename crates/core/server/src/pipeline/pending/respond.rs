@@ -1,0 +1,394 @@
+//! Completion of a pending query: resolving it and writing its response.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Instant;
+
+use portolan_forward::ForwardAnswer;
+use portolan_forward::ForwardError;
+use portolan_forward::QueryOrigin;
+use portolan_forward::Question;
+use portolan_forward::UnfinishedQuery;
+use portolan_proto::Flags;
+use portolan_proto::Message;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+use portolan_proto::Rrset;
+use tokio::time::sleep;
+
+use super::PendingQuery;
+use crate::QueryEvent;
+use crate::ResponseRewriter;
+use crate::RuntimeBlock;
+use crate::clock::now;
+use crate::local::ttl_limit::ttl_limit;
+use crate::metrics::tally::WorkerMetrics;
+use crate::pipeline;
+use crate::pipeline::handle;
+use crate::pipeline::handle::HandleResult;
+use crate::pipeline::outcome;
+use crate::pipeline::received;
+use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::received::ServerState;
+use crate::pipeline::relay;
+use crate::pipeline::stages;
+use crate::pipeline::writer;
+use crate::pipeline::writer::NO_SIZE_LIMIT;
+use crate::pipeline::writer::ResponseParams;
+
+/// The details of a pending query's response that metrics and logs need.
+struct ResponseSummary<'a> {
+    rcode: Rcode,
+    /// The upstream that answered.
+    upstream: Option<&'a str>,
+    /// The reason why there is no answer.
+    error: Option<&'a str>,
+    /// The time at which the answer became available.
+    at: Instant,
+}
+
+impl PendingQuery {
+    /// Waits until the query can be answered, and writes the response to `out`.
+    pub(crate) async fn finish(
+        &self,
+        shared: &ServerState,
+        started: Option<Box<UnfinishedQuery>>,
+        out: &mut Vec<u8>,
+    ) {
+        let Some(mut condition) = self.wait_condition() else {
+            return self.resolve_and_respond(shared, started, out).await;
+        };
+        loop {
+            condition.progress().await;
+            match handle::retry(shared, &self.block, &self.received(), out) {
+                HandleResult::Respond | HandleResult::NoResponse | HandleResult::Transfer(_) => {
+                    return;
+                }
+                HandleResult::Resolve(pending) if let Some(next) = pending.wait_condition() => {
+                    condition = next
+                }
+                HandleResult::Resolve(pending) => {
+                    return pending.resolve_and_respond(shared, None, out).await;
+                }
+            }
+        }
+    }
+
+    /// A boxed form of `finish`, for a follow-up query that completes the response to another
+    /// query.
+    fn finish_boxed<'a>(
+        self: Box<Self>,
+        shared: &'a ServerState,
+        out: &'a mut Vec<u8>,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        Box::pin(async move { self.finish(shared, None, out).await })
+    }
+
+    /// Queries the upstreams, or continues an exchange that the inline forwarder started, and
+    /// writes the response. Thousands of these futures may wait at once, so they hold nothing that
+    /// can be recomputed.
+    async fn resolve_and_respond(
+        &self,
+        shared: &ServerState,
+        started: Option<Box<UnfinishedQuery>>,
+        out: &mut Vec<u8>,
+    ) {
+        let result = match (started, &self.delayed) {
+            (Some(started), _) => started.finish().await,
+            (None, Some(late)) => {
+                let (message, after) = &**late;
+                sleep(*after).await;
+                Ok(ForwardAnswer {
+                    message: message.clone(),
+                    ede: None,
+                    upstream: None,
+                })
+            }
+            (None, None) => match self.resolve().await {
+                Some(result) => result,
+                None => return,
+            },
+        };
+        let result = match result {
+            // Boxed because few queries have such a rule, and it would enlarge the future of every
+            // waiting query.
+            Ok(answer) if self.may_redirect() => {
+                match Box::pin(self.redirect(shared, answer, out)).await {
+                    Some(result) => result,
+                    None => return,
+                }
+            }
+            result => result,
+        };
+        if let Some(next) = self.follow_up(shared, &result, out) {
+            if let Some(next) = next {
+                next.finish_boxed(shared, out).await;
+            }
+            return;
+        }
+        out.reserve(RESPONSE_CAPACITY);
+        self.respond(shared, result, now(), None, out);
+    }
+
+    /// Runs the follow-up query that a response filter requests after an upstream result, through
+    /// [`pipeline::follow_up_after_upstream`]. Returns `None` if there is none, `Some(None)` if its
+    /// response is in `out`, and otherwise the pending follow-up.
+    pub(crate) fn follow_up(
+        &self,
+        shared: &ServerState,
+        result: &Result<ForwardAnswer, ForwardError>,
+        out: &mut Vec<u8>,
+    ) -> Option<Option<Box<Self>>> {
+        if !self.may_follow_up {
+            return None;
+        }
+        let (block, message) = self.origin();
+        let received = ReceivedMessage {
+            message,
+            ..self.received()
+        };
+        let response = result.as_ref().ok().map(|answer| &answer.message);
+        let snapshot = shared.table.load();
+        pipeline::follow_up_after_upstream(shared, &snapshot, block, &received, response, out)
+    }
+
+    /// Returns the result from the cache or the upstreams, or `None` if the block has no resolver
+    /// or the query cannot be parsed.
+    async fn resolve(&self) -> Option<Result<ForwardAnswer, ForwardError>> {
+        let resolver = self.block.resolver()?;
+        let question = Arc::new(self.question()?);
+        Some(match resolver.cached(&question, self.received_at) {
+            Some(answer) => Ok(answer),
+            None => resolver.resolve(&question, self.query_origin()).await,
+        })
+    }
+
+    /// Writes the response for `result`. `at` is the time at which the result became available.
+    pub(crate) fn respond(
+        &self,
+        shared: &ServerState,
+        result: Result<ForwardAnswer, ForwardError>,
+        at: Instant,
+        tallies: Option<&mut WorkerMetrics>,
+        out: &mut Vec<u8>,
+    ) {
+        let Ok(query) = &Query::read(&self.message) else {
+            return;
+        };
+        let params = self.response_params(query);
+        match result {
+            _ if self.leaves_target_to_client(query, &result) => {
+                let chain: Vec<_> = self.chain.iter().map(Rrset::borrowed).collect();
+                writer::positive(out, query, &params, &chain, None, 0);
+                let summary = ResponseSummary {
+                    rcode: Rcode::NOERROR,
+                    upstream: None,
+                    error: None,
+                    at,
+                };
+                self.finalize(query, summary, tallies, out);
+            }
+            Ok(mut answer) => {
+                self.limit_ttls(shared, query, &mut answer.message);
+                let (rcode, upstream) = self.write_answer(query, &params, answer, out);
+                self.block.startup().shorten_ttls(out);
+                let summary = ResponseSummary {
+                    rcode,
+                    upstream: upstream.as_deref(),
+                    error: None,
+                    at,
+                };
+                self.finalize(query, summary, tallies, out);
+            }
+            Err(failure) => self.write_failure(query, &params, &failure, at, out),
+        }
+    }
+
+    /// Returns whether the CNAMEs are the whole response: the upstreams gave no answer for their
+    /// target, and the client did not request recursion.
+    fn leaves_target_to_client(
+        &self,
+        query: &Query<'_>,
+        result: &Result<ForwardAnswer, ForwardError>,
+    ) -> bool {
+        let is_answer =
+            |it: &ForwardAnswer| matches!(it.message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN);
+        !self.chain.is_empty()
+            && !query.flags.has(Flags::RECURSION_DESIRED)
+            && !result.as_ref().is_ok_and(is_answer)
+    }
+
+    /// Shortens the TTLs of an upstream's response if its name may soon be local.
+    fn limit_ttls(&self, shared: &ServerState, query: &Query<'_>, response: &mut Message) {
+        let layers = self.block.local();
+        if layers.is_empty() || self.delayed.is_some() {
+            return;
+        }
+        let qname = self.target.as_ref().map_or(query.qname, Into::into);
+        let max_ttl = ttl_limit(
+            layers,
+            &shared.table.load(),
+            (&qname, query.qtype),
+            response,
+        );
+        response.map_ttls(|ttl| ttl.min(max_ttl));
+    }
+
+    /// Returns the client's address and the local address that it queried.
+    fn query_origin(&self) -> QueryOrigin {
+        QueryOrigin {
+            client: self.client,
+            local: self.local.ip(),
+        }
+    }
+
+    /// Writes a SERVFAIL response for a query that may not wait, or not wait any longer.
+    pub(crate) fn reject(&self, reason: &str, out: &mut Vec<u8>) {
+        let Ok(query) = Query::read(&self.message) else {
+            return;
+        };
+        let params = self.response_params(&query);
+        let failure = ForwardError {
+            rcode: Rcode::SERVFAIL,
+            ede: None,
+            message: reason.to_owned(),
+        };
+        self.write_failure(&query, &params, &failure, now(), out);
+    }
+
+    /// Builds the question for the upstreams.
+    pub(crate) fn question(&self) -> Option<Question> {
+        let query = Query::read(&self.message).ok()?;
+        let question = stages::question(&self.block, &query, self.transport);
+        Some(match &self.target {
+            Some(target) => question.with_name(target),
+            None => question,
+        })
+    }
+
+    /// Returns the parameters of the response, without a size limit if it will be modified
+    /// afterwards.
+    fn response_params(&self, query: &Query<'_>) -> ResponseParams<'_> {
+        let params = received::response_params(Some(&self.block), query, &self.received());
+        let limit = if self.needs_postprocessing() {
+            NO_SIZE_LIMIT
+        } else {
+            params.limit
+        };
+        ResponseParams { limit, ..params }
+    }
+
+    /// Returns whether the response is modified after it has been written.
+    fn needs_postprocessing(&self) -> bool {
+        !self.originals.is_empty() || self.block.changes_responses()
+    }
+
+    /// Writes an upstream's answer as the response. Returns the response code and the upstream that
+    /// answered.
+    fn write_answer(
+        &self,
+        query: &Query<'_>,
+        params: &ResponseParams<'_>,
+        answer: ForwardAnswer,
+        out: &mut Vec<u8>,
+    ) -> (Rcode, Option<Arc<str>>) {
+        let ForwardAnswer {
+            message,
+            ede,
+            upstream,
+        } = answer;
+        let rcode = if self.chain.is_empty() {
+            relay::write(out, query, params, &message, ede)
+        } else {
+            relay::write_after_cnames(out, query, params, &self.chain, &message, ede)
+        };
+        (rcode, upstream)
+    }
+
+    /// Writes the error response for `failure` and reports it.
+    fn write_failure(
+        &self,
+        query: &Query<'_>,
+        params: &ResponseParams<'_>,
+        failure: &ForwardError,
+        at: Instant,
+        out: &mut Vec<u8>,
+    ) {
+        let params = failure.ede.map_or(*params, |ede| params.with_ede(ede, ""));
+        writer::empty(out, query, &params, failure.rcode, false);
+        let summary = ResponseSummary {
+            rcode: failure.rcode,
+            upstream: None,
+            error: Some(&failure.message),
+            at,
+        };
+        self.finalize(query, summary, None, out);
+    }
+
+    /// Post-processes the response to `query` in `out`, and reports it to metrics and logs.
+    fn finalize(
+        &self,
+        query: &Query<'_>,
+        mut summary: ResponseSummary<'_>,
+        tallies: Option<&mut WorkerMetrics>,
+        out: &mut Vec<u8>,
+    ) {
+        if self.originals.is_empty() {
+            if self.block.changes_responses() {
+                summary.rcode = self.restore_response(&self.block, &[], query, out);
+            }
+            return self.report(&self.block, query, &summary, tallies, out);
+        }
+        for (index, sent) in self.originals.iter().enumerate() {
+            let Ok(query) = &Query::read(&sent.message) else {
+                return out.clear();
+            };
+            summary.rcode = self.restore_response(&sent.block, &sent.reverts, query, out);
+            if index + 1 == self.originals.len() {
+                return self.report(&sent.block, query, &summary, tallies, out);
+            }
+        }
+    }
+
+    /// Converts the response in `out` into one for the `query` that `block` received, and returns
+    /// its code.
+    fn restore_response(
+        &self,
+        block: &RuntimeBlock,
+        reverts: &[Arc<dyn ResponseRewriter>],
+        query: &Query<'_>,
+        out: &mut Vec<u8>,
+    ) -> Rcode {
+        let received = self.received();
+        let params = received::response_params(Some(block), query, &received);
+        pipeline::finish(block, reverts, query, &received, &params, out)
+    }
+
+    /// Reports a query and its response to metrics and logs.
+    fn report(
+        &self,
+        block: &RuntimeBlock,
+        query: &Query<'_>,
+        summary: &ResponseSummary<'_>,
+        tallies: Option<&mut WorkerMetrics>,
+        out: &[u8],
+    ) {
+        let (plugin, rcode) = (self.plugin, Some(summary.rcode));
+        let event = outcome::event(
+            query,
+            &self.received(),
+            plugin,
+            rcode,
+            out,
+            summary.upstream,
+        );
+        let event = QueryEvent {
+            duration: summary.at.saturating_duration_since(self.received_at),
+            ..event
+        };
+        outcome::observe(block.hooks(), &event, summary.error, tallies);
+    }
+}
+
+/// The initial capacity of the response buffer, in octets. Most responses fit.
+const RESPONSE_CAPACITY: usize = 512;

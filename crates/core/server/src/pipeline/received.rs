@@ -1,0 +1,98 @@
+//! A received message, and the shared state needed to answer it.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use portolan_proto::OPTION_NSID;
+use portolan_proto::OPTION_TCP_KEEPALIVE;
+use portolan_proto::Query;
+use portolan_table::RecordTable;
+
+use crate::DnsRequest;
+use crate::Families;
+use crate::RuntimeBlock;
+use crate::Transport;
+use crate::local::rotation::RotationCounters;
+use crate::metrics::top_names::TopNames;
+use crate::pipeline::writer::ResponseParams;
+use crate::pipeline::writer::UDP_PAYLOAD;
+
+/// The state that all listeners share to answer queries.
+pub(crate) struct ServerState {
+    pub(crate) table: Arc<RecordTable>,
+    pub(crate) families: Families,
+    /// The round-robin counters for the order of addresses.
+    pub(crate) rotation: RotationCounters,
+    /// The sampler of the most frequently queried names.
+    pub(crate) top_names: TopNames,
+}
+
+/// A DNS message with the details of how it was received.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReceivedMessage<'a> {
+    pub(crate) message: &'a [u8],
+    /// The client's address and port.
+    pub(crate) client: SocketAddr,
+    /// The local address and port that received the message.
+    pub(crate) local: SocketAddr,
+    pub(crate) transport: Transport,
+    /// The idle timeout of the connection, in units of 100 ms.
+    pub(crate) tcp_idle: u16,
+    /// The time at which the message was read.
+    pub(crate) now: Instant,
+    /// A time no later than that at which the table snapshot for this query was taken.
+    pub(crate) snapshot_time: Instant,
+    /// The number of CNAMEs that were followed from the client's question to this one.
+    pub(crate) aliases: u8,
+    /// Whether the client's query had a valid TSIG signature.
+    pub(crate) is_signed: bool,
+}
+
+impl ReceivedMessage<'_> {
+    /// Returns the view of `query` that filters and stages receive.
+    pub(crate) fn request<'q>(&self, query: &'q Query<'q>) -> DnsRequest<'q> {
+        DnsRequest {
+            query,
+            client: self.client,
+            local: self.local,
+            transport: self.transport,
+        }
+    }
+}
+
+/// Returns the parameters of the response to `query`: its size limit, RA flag and EDNS options.
+/// `block` is `None` if no block matches.
+pub(crate) fn response_params<'a>(
+    block: Option<&'a RuntimeBlock>,
+    query: &Query<'_>,
+    received: &ReceivedMessage<'_>,
+) -> ResponseParams<'a> {
+    let tcp = matches!(received.transport, Transport::Tcp | Transport::Tls);
+    // RFC 7828 §3.2.1: over TCP only, and only to a client that sent it.
+    let has_option = |option| {
+        let edns = query.edns.as_ref();
+        edns.is_some_and(|edns| edns.options.find(option).is_some())
+    };
+    let keepalive = tcp && has_option(OPTION_TCP_KEEPALIVE);
+    let nsid = block.and_then(RuntimeBlock::nsid);
+    let is_compact = |block: &RuntimeBlock| {
+        block
+            .zones()
+            .iter()
+            .any(|zones| zones.denies_compactly(&query.qname))
+    };
+    ResponseParams {
+        limit: if received.transport != Transport::Udp {
+            usize::from(u16::MAX)
+        } else {
+            let client = received.client.ip();
+            query.udp_limit(block.map_or(UDP_PAYLOAD, |block| block.udp_payload(client)))
+        },
+        recursion_available: block.is_some_and(RuntimeBlock::recursion_available),
+        tcp_keepalive: keepalive.then_some(received.tcp_idle),
+        ede: None,
+        nsid: nsid.filter(|_| has_option(OPTION_NSID)),
+        compact_ok: query.compact_ok() && block.is_some_and(is_compact),
+    }
+}

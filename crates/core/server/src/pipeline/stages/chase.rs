@@ -1,0 +1,202 @@
+//! Following of CNAMEs and referrals.
+//!
+//! The target of a CNAME may belong to any stage of any block of the listener, so it is resolved
+//! like a client's query, and its answer is appended to the CNAMEs.
+
+use std::mem;
+use std::sync::Arc;
+
+use portolan_forward::Resolver;
+use portolan_proto::Class;
+use portolan_proto::DecodedReply;
+use portolan_proto::Flags;
+use portolan_proto::Message;
+use portolan_proto::Name;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+use portolan_proto::ReplyRecord;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use portolan_proto::Section;
+
+use super::StageRunner;
+use crate::Chase;
+use crate::ChaseKind;
+use crate::ResponseRewriter as _;
+use crate::pipeline::aliases::CnameChain;
+use crate::pipeline::aliases::MAX_ALIASES;
+use crate::pipeline::aliases::is_answered_by_cname;
+use crate::pipeline::aliases::may_redirect;
+use crate::pipeline::aliases::query_for_target;
+use crate::pipeline::aliases::redirect;
+use crate::pipeline::aliases::redirected;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::pending::OriginalQuery;
+use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::received::ReceivedMessage;
+
+impl StageRunner<'_> {
+    /// Applies any rule for CNAME targets to a partial response, then resolves its target.
+    pub(super) fn redirect_and_chase(
+        &self,
+        plugin: &'static str,
+        chase: Chase,
+        out: &mut Vec<u8>,
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+        let chase = self.redirect(chase);
+        self.chase_target(plugin, chase, out)
+    }
+
+    /// Rewrites a CNAME target in the finished response in `out` if a rule matches it, and resolves
+    /// the new target.
+    pub(super) fn redirect_response(
+        &self,
+        outcome: QueryOutcome,
+        out: &mut Vec<u8>,
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+        if !may_redirect(self.reverts) {
+            return Ok(outcome);
+        }
+        let message = Message::parse(out.clone()).ok();
+        let Some(chase) = message.and_then(|message| redirected(self.reverts, &message)) else {
+            return Ok(outcome);
+        };
+        if is_answered_by_cname(self.query.qtype) {
+            return Ok(self.write(outcome.plugin, &chase.reply, None, out));
+        }
+        self.chase_target(outcome.plugin, chase, out)
+    }
+
+    /// Returns `chase` with the target of its last CNAME rewritten, if a rule matches it.
+    fn redirect(&self, mut chase: Chase) -> Chase {
+        let other = match chase.kind {
+            ChaseKind::Alias => redirect(self.reverts, &chase.target),
+            ChaseKind::Referral => None,
+        };
+        let alias = chase
+            .reply
+            .records
+            .iter_mut()
+            .rfind(|it| it.rtype == Rtype::CNAME);
+        let Some((other, alias)) = other.zip(alias) else {
+            return chase;
+        };
+        alias.rdata = other.as_wire().to_vec();
+        chase.target = other;
+        chase
+    }
+
+    /// Resolves the target of a partial response, and combines both responses.
+    fn chase_target(
+        &self,
+        plugin: &'static str,
+        chase: Chase,
+        out: &mut Vec<u8>,
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+        let Chase {
+            reply,
+            target,
+            kind,
+        } = chase;
+        if kind == ChaseKind::Referral {
+            // A stub resolver cannot use a referral, but a resolver that does not request recursion
+            // can.
+            let resolver = self.block.resolver();
+            let Some(resolver) = resolver.filter(|resolver| self.may_recurse(resolver, &target))
+            else {
+                return Ok(self.write(plugin, &reply, None, out));
+            };
+            if target == self.query.qname.to_name() {
+                return self.forward(resolver, out, &mut None);
+            }
+        }
+        if self.received.aliases >= MAX_ALIASES {
+            return Ok(self.fail_cname_loop(plugin, out));
+        }
+        let message = query_for_target(&target, self.received.message, self.query);
+        let received = ReceivedMessage {
+            message: &message,
+            aliases: self.received.aliases + 1,
+            ..*self.received
+        };
+        let query = Query::read(&message).ok();
+        let block_for = |query| self.block.block_for_target(&received.request(query));
+        let (Some(block), Some(query)) = (query.as_ref().and_then(block_for), &query) else {
+            return Ok(self.write(plugin, &reply, None, out));
+        };
+        let (shared, snapshot) = (self.shared, self.snapshot);
+        let result =
+            (self.run_subquery)(shared, snapshot, &block, query, &received, out, &mut None);
+        match result {
+            Ok(outcome) if is_unanswered(&outcome) => Ok(self.write(plugin, &reply, None, out)),
+            Ok(outcome) => {
+                let Ok(message) = Message::parse(mem::take(out)) else {
+                    return Ok(self.write(plugin, &reply, None, out));
+                };
+                let mut whole = DecodedReply::from_message(&message);
+                CnameChain::from_reply(reply).revert(&mut whole);
+                let ede = message.ede().map(|ede| (ede, String::new()));
+                let written = self.write(plugin, &whole, ede, out);
+                Ok(QueryOutcome {
+                    error: written.error.or(outcome.error),
+                    ..written
+                })
+            }
+            // Restart the whole query once the condition is met.
+            Err(pending) => Err(match pending.wait_condition() {
+                Some(condition) => self.pending("", Vec::new(), None).retry_after(condition),
+                None => pending.chased_from(
+                    plugin,
+                    OriginalQuery {
+                        block: Arc::clone(self.block),
+                        message: self.received.message.to_vec(),
+                        reverts: vec![Arc::new(CnameChain::from_reply(reply))],
+                    },
+                ),
+            }),
+        }
+    }
+
+    /// Builds the partial response for the CNAME of a local name.
+    pub(super) fn cname_chase(&self, alias: RrsetRef<'_>) -> Option<Chase> {
+        let rdata = alias.rdata().next()?;
+        let record = ReplyRecord {
+            section: Section::Answer,
+            owner: self.query.qname.to_name(),
+            rtype: Rtype::CNAME,
+            class: Class::IN,
+            ttl: alias.ttl(),
+            rdata: rdata.to_vec(),
+        };
+        Some(Chase {
+            reply: DecodedReply {
+                rcode: Rcode::NOERROR,
+                flags: Flags(Flags::AUTHORITATIVE),
+                records: vec![record],
+            },
+            target: Name::from_wire(rdata).ok()?,
+            kind: ChaseKind::Alias,
+        })
+    }
+
+    /// Returns whether the target `name` may be resolved through upstreams for this client and
+    /// query.
+    pub(super) fn may_recurse(&self, resolver: &Resolver, name: &Name) -> bool {
+        let qname = name.into();
+        self.query.flags.has(Flags::RECURSION_DESIRED)
+            && resolver.claims(&qname)
+            && resolver.allows(&qname, self.received.client.ip())
+    }
+
+    /// Writes SERVFAIL for a CNAME chain that loops or is too long, and counts it.
+    pub(super) fn fail_cname_loop(&self, plugin: &'static str, out: &mut Vec<u8>) -> QueryOutcome {
+        self.shared.families.cname_loops.inc();
+        let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
+        outcome.with_error("the CNAME chain loops or is too long")
+    }
+}
+
+/// Returns whether no directive answered the query, or it was dropped or refused.
+pub(crate) fn is_unanswered(outcome: &QueryOutcome) -> bool {
+    outcome.plugin.is_empty() || matches!(outcome.rcode, None | Some(Rcode::REFUSED))
+}

@@ -1,0 +1,39 @@
+//! Queries that wait for DNSSEC signatures.
+
+use std::time::Duration;
+
+use portolan_proto::Rcode;
+
+use super::StageRunner;
+use crate::SigningJob;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::wait_condition::WaitCondition;
+
+impl StageRunner<'_> {
+    /// Submits a signing job and makes the query retry when it is done. Writes SERVFAIL if the
+    /// query is too old or the queue is full.
+    pub(super) fn await_signatures(
+        &self,
+        job: SigningJob,
+        out: &mut Vec<u8>,
+    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+        let waited = self
+            .received
+            .snapshot_time
+            .saturating_duration_since(self.received.now);
+        let why = if waited > MAX_WAIT {
+            "signing timed out"
+        } else if let Some(ready) = job.submit() {
+            let pending = self.pending("dnssec", Vec::new(), None);
+            return Err(pending.retry_after(WaitCondition::Signatures(ready)));
+        } else {
+            "too many queries are waiting for signatures"
+        };
+        Ok(self.empty(out, "dnssec", Rcode::SERVFAIL).with_error(why))
+    }
+}
+
+/// The age after which a query requests no more signatures. It includes any time spent waiting for
+/// sources.
+const MAX_WAIT: Duration = Duration::from_secs(5);

@@ -1,0 +1,8 @@
+//! The traits through which directives in other crates take part in answering a query.
+
+pub(crate) mod event;
+pub(crate) mod notify;
+pub(crate) mod query_filter;
+pub(crate) mod request;
+pub(crate) mod response_filter;
+pub(crate) mod stage;
