@@ -15,6 +15,8 @@ use portolan_proto::ResponseWriter;
 use portolan_proto::append_options;
 use portolan_table::TableSnapshot;
 
+use self::QueryProgress::Done;
+use self::QueryProgress::Pending;
 use crate::DnsRequest;
 use crate::FilterVerdict;
 use crate::QueryFilter;
@@ -22,6 +24,7 @@ use crate::ResponseRewriter;
 use crate::RewrittenQuery;
 use crate::RuntimeBlock;
 use crate::pipeline::aliases::with_question;
+use crate::pipeline::outcome::OutcomeKind;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::OriginalQuery;
 use crate::pipeline::pending::PendingQuery;
@@ -48,14 +51,27 @@ pub(crate) mod writer;
 
 pub(crate) use follow_up::follow_up_after_upstream;
 
-/// A query with the block and server state that process it.
-#[derive(Clone, Copy)]
-struct QueryContext<'a> {
-    shared: &'a ServerState,
-    snapshot: &'a TableSnapshot,
-    block: &'a Arc<RuntimeBlock>,
-    query: &'a Query<'a>,
-    received: &'a ReceivedMessage<'a>,
+/// A query with the block and server state that process it, and the buffers for its result.
+pub(crate) struct QueryContext<'a> {
+    pub(crate) shared: &'a ServerState,
+    /// The snapshot of the record table, shared by all queries of a batch.
+    pub(crate) snapshot: &'a TableSnapshot,
+    pub(crate) block: &'a Arc<RuntimeBlock>,
+    pub(crate) query: &'a Query<'a>,
+    pub(crate) received: &'a ReceivedMessage<'a>,
+    /// The buffer for the response.
+    pub(crate) out: &'a mut Vec<u8>,
+    /// The buffer for the question of a cache miss, which the caller may forward inline.
+    pub(crate) missed: &'a mut Option<Question>,
+}
+
+/// The state of a query after it has run through a block.
+#[derive(Debug)]
+pub(crate) enum QueryProgress {
+    /// The query is finished, and any response is in the buffer.
+    Done(QueryOutcome),
+    /// The query has to wait, usually for an upstream.
+    Pending(Box<PendingQuery>),
 }
 
 /// The query that results from all rewrites of the client's query so far.
@@ -67,98 +83,79 @@ struct RewriteChain {
     reverts: Vec<Arc<dyn ResponseRewriter>>,
 }
 
-/// Runs a query through a block. Returns the outcome with the response in `out`, or as the error, a
-/// pending query that has to wait.
-pub(crate) fn run(
-    shared: &ServerState,
-    snapshot: &TableSnapshot,
-    block: &Arc<RuntimeBlock>,
-    query: &Query<'_>,
-    received: &ReceivedMessage<'_>,
-    out: &mut Vec<u8>,
-    missed: &mut Option<Question>,
-) -> Result<QueryOutcome, Box<PendingQuery>> {
+/// Runs a query through a block, as far as possible without waiting.
+pub(crate) fn run(mut context: QueryContext<'_>) -> QueryProgress {
+    let block = context.block;
     if block.query_filters().is_empty() && !block.changes_responses() {
-        return StageRunner::new(shared, snapshot, block, query, received, run).run(out, missed);
+        return StageRunner::new(&context).run(context.out, context.missed);
     }
-    let context = QueryContext {
-        shared,
-        snapshot,
-        block,
-        query,
-        received,
-    };
-    let passed = context.process(None, out, missed);
+    let progress = context.process(None);
     if context.may_follow_up() {
-        context.follow_up(passed, out, missed)
+        context.follow_up(progress)
     } else {
-        passed
+        progress
     }
 }
 
 impl QueryContext<'_> {
     /// Runs the query, or its rewritten form `changed`, through the query filters, stages and
     /// response filters.
-    fn process(
-        self,
-        changed: Option<RewriteChain>,
-        out: &mut Vec<u8>,
-        missed: &mut Option<Question>,
-    ) -> Result<QueryOutcome, Box<PendingQuery>> {
-        let Self {
-            shared,
-            snapshot,
-            block,
-            query,
-            received,
-        } = self;
+    fn process(&mut self, changed: Option<RewriteChain>) -> QueryProgress {
+        let (block, query, received) = (self.block, self.query, self.received);
         let params = response_params(Some(block), query, received);
         let request = received.request(query);
         let changed =
             match apply_query_filters(block.query_filters(), &request, received.message, changed) {
                 Ok(changed) => changed,
-                Err(refusal) => return Ok(refuse(query, &params, refusal, out)),
+                Err(refusal) => return Done(refuse(query, &params, refusal, self.out)),
             };
         let message = changed.as_ref().map_or(received.message, |c| &c.message);
-        let result = match Query::read(message) {
+        let progress = match Query::read(message) {
             Ok(query) => {
                 let received = ReceivedMessage {
                     message,
                     ..*received
                 };
                 let reverts = changed.as_ref().map_or(&[][..], |changed| &changed.reverts);
-                let stages = StageRunner::new(shared, snapshot, block, &query, &received, run);
-                stages.with_rewriters(reverts).run(out, missed)
+                let rewritten = QueryContext {
+                    query: &query,
+                    received: &received,
+                    out: self.out,
+                    missed: self.missed,
+                    ..*self
+                };
+                let stages = StageRunner::new(&rewritten).with_rewriters(reverts);
+                stages.run(rewritten.out, rewritten.missed)
             }
             Err(_) => {
                 let outcome = QueryOutcome::answered("", Rcode::SERVFAIL);
-                return Ok(refuse(
+                return Done(refuse(
                     query,
                     &params,
                     outcome.with_error(REWRITE_FAILED),
-                    out,
+                    self.out,
                 ));
             }
         };
         let reverts = changed.map(|changed| changed.reverts);
-        match result {
-            Ok(outcome) if outcome.rcode.is_none() => Ok(outcome),
-            Ok(outcome) => {
+        match progress {
+            Done(outcome) if outcome.rcode.is_none() => Done(outcome),
+            Done(outcome) => {
                 let params = params.with_optional_ede(outcome.ede.as_ref());
                 let reverts = reverts.unwrap_or_default();
-                let rcode = finish(block, &reverts, query, received, &params, out);
-                Ok(QueryOutcome {
+                let rcode = finish(block, &reverts, query, received, &params, self.out);
+                Done(QueryOutcome {
                     rcode: Some(rcode),
                     ..outcome
                 })
             }
             // Restart from the original query once the condition is met.
-            Err(pending) if let Some(condition) = pending.wait_condition() => {
+            Pending(pending) if let Some(condition) = pending.wait_condition() => {
                 let block = Arc::clone(block);
                 let pending = PendingQuery::new(block, query, received, "", Vec::new(), None);
-                Err(Box::new(pending).retry_after(condition))
+                Pending(Box::new(pending).retry_after(condition))
             }
-            Err(pending) => Err(match reverts {
+            Pending(pending) => Pending(match reverts {
                 Some(reverts) => pending.in_place_of(OriginalQuery {
                     block: Arc::clone(block),
                     message: received.message.to_vec(),
@@ -217,7 +214,10 @@ fn apply_query_filters(
 ) -> Result<Option<RewriteChain>, QueryOutcome> {
     for filter in filters {
         let query = Query::read(changed.as_ref().map_or(message, |c| &c.message));
-        let refusal = |rcode| QueryOutcome::answered(filter.plugin(), rcode);
+        let refusal = |rcode| QueryOutcome {
+            kind: OutcomeKind::Filtered,
+            ..QueryOutcome::answered(filter.plugin(), rcode)
+        };
         let Ok(query) = &query else {
             return Err(refusal(Rcode::SERVFAIL).with_error(REWRITE_FAILED));
         };

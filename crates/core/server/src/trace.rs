@@ -26,7 +26,6 @@ pub use local::LocalTraceResult;
 use portolan_forward::ForwardPreview;
 use portolan_forward::PeekedAnswer;
 use portolan_proto::Class;
-use portolan_proto::Ede;
 use portolan_proto::Flags;
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -46,11 +45,15 @@ use crate::clock::now;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
 use crate::pipeline;
+use crate::pipeline::QueryContext;
+use crate::pipeline::QueryProgress::Done;
+use crate::pipeline::QueryProgress::Pending;
+use crate::pipeline::outcome::OutcomeKind;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::received::ServerState;
-use crate::pipeline::stages;
+use crate::pipeline::stages::forward;
 
 /// A query to trace, with the client address to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -213,11 +216,18 @@ fn trace_over(
     };
     let (shared, mut out) = (shared(table), Vec::new());
     let snapshot = table.load_full();
-    match pipeline::run(
-        &shared, &snapshot, block, query, &received, &mut out, &mut None,
-    ) {
-        Ok(outcome) => trace.record_outcome(outcome, out),
-        Err(pending) => trace.record_pending(pending, &blocks, &recorder, &shared),
+    let progress = pipeline::run(QueryContext {
+        shared: &shared,
+        snapshot: &snapshot,
+        block,
+        query,
+        received: &received,
+        out: &mut out,
+        missed: &mut None,
+    });
+    match progress {
+        Done(outcome) => trace.record_outcome(outcome, out),
+        Pending(pending) => trace.record_pending(pending, &blocks, &recorder, &shared),
     }
     trace.steps = recorder.take();
     if let Some(question) = recorder.effective_question() {
@@ -236,7 +246,7 @@ fn trace_over(
 /// Returns the index of the first `forward` directive that covers a name.
 fn stanza(block: &RuntimeBlock, name: &Name, qtype: Rtype) -> Option<usize> {
     let message = query(name, qtype);
-    let question = stages::question(block, &Query::read(&message).ok()?, Transport::Udp);
+    let question = forward::question(block, &Query::read(&message).ok()?, Transport::Udp);
     Some(block.resolver()?.preview(&question)?.stanza)
 }
 
@@ -245,13 +255,12 @@ impl QueryTrace {
     fn record_outcome(&mut self, outcome: QueryOutcome, out: Vec<u8>) {
         self.plugin = outcome.plugin;
         self.error = outcome.error.map(Into::into);
-        let is_prohibited = outcome.ede.is_some_and(|(ede, _)| ede == Ede::PROHIBITED);
-        self.is_client_refused = is_prohibited && outcome.plugin == "forward";
+        self.is_client_refused = outcome.kind == OutcomeKind::RecursionRefused;
         if outcome.rcode.is_some() {
             self.result = parse_result(out);
         }
-        // The traced blocks have no cache, so a `cache` answer can only be for a special-use name.
-        self.is_special = outcome.plugin == "cache";
+        // The traced blocks have no cache, so such an answer can only be for a special-use name.
+        self.is_special = outcome.kind == OutcomeKind::Cached;
     }
 
     /// Records a pending query. It ends at the upstreams, unless the real cache has an answer for

@@ -10,13 +10,16 @@ use portolan_proto::Query;
 use portolan_table::TableSnapshot;
 
 use super::QueryContext;
+use super::QueryProgress;
+use super::QueryProgress::Done;
+use super::QueryProgress::Pending;
 use super::RewriteChain;
+use super::outcome::OutcomeKind;
 use super::write_flags;
 use crate::DnsRequest;
 use crate::RewrittenQuery;
 use crate::RuntimeBlock;
 use crate::pipeline::aliases::with_question;
-use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::received::ServerState;
@@ -37,7 +40,7 @@ fn requested_follow_up(
 
 impl QueryContext<'_> {
     /// Returns whether a response filter may send a follow-up query for this query.
-    pub(super) fn may_follow_up(self) -> bool {
+    pub(super) fn may_follow_up(&self) -> bool {
         let request = self.received.request(self.query);
         let mut filters = self.block.response_filters().iter();
         // A query for a CNAME target is only part of a larger response, so it gets no follow-up of
@@ -47,28 +50,19 @@ impl QueryContext<'_> {
 
     /// Runs the follow-up query that a response filter requests, or marks a pending query so that
     /// this happens once it has a response.
-    pub(super) fn follow_up(
-        self,
-        passed: Result<QueryOutcome, Box<PendingQuery>>,
-        out: &mut Vec<u8>,
-        missed: &mut Option<portolan_forward::Question>,
-    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+    pub(super) fn follow_up(&mut self, progress: QueryProgress) -> QueryProgress {
         // Keep the query from the inline forwarder, which would respond without the follow-up. The
         // cache miss is also not for the next question.
-        *missed = None;
+        *self.missed = None;
         // A follow-up query must not reveal what a query filter refused.
-        let is_query_filter = |plugin| {
-            self.block
-                .query_filters()
-                .iter()
-                .any(|it| it.plugin() == plugin)
+        let outcome = match progress {
+            Done(outcome) if outcome.rcode.is_some() && outcome.kind != OutcomeKind::Filtered => {
+                outcome
+            }
+            Done(outcome) => return Done(outcome),
+            Pending(pending) => return Pending(pending.with_follow_up()),
         };
-        let outcome = match passed {
-            Ok(outcome) if outcome.rcode.is_some() && !is_query_filter(outcome.plugin) => outcome,
-            Ok(outcome) => return Ok(outcome),
-            Err(pending) => return Err(pending.with_follow_up()),
-        };
-        let mut response = Message::parse(out.clone()).ok();
+        let mut response = Message::parse(self.out.clone()).ok();
         let mut layers = self.block.local().iter();
         if let Some(response) = &mut response
             && layers.any(|layer| layer.plugin == outcome.plugin)
@@ -78,25 +72,20 @@ impl QueryContext<'_> {
         }
         let request = self.received.request(self.query);
         match requested_follow_up(self.block, &request, response.as_ref()) {
-            Some(next) => self.run_follow_up(next, out, missed),
-            None => Ok(outcome),
+            Some(next) => self.run_follow_up(next),
+            None => Done(outcome),
         }
     }
 
     /// Processes `next` in place of the client's query.
-    fn run_follow_up(
-        self,
-        next: RewrittenQuery,
-        out: &mut Vec<u8>,
-        missed: &mut Option<portolan_forward::Question>,
-    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+    fn run_follow_up(&mut self, next: RewrittenQuery) -> QueryProgress {
         let mut message = with_question(self.received.message, self.query, &next.question);
         write_flags(&mut message, next.flags);
         let changed = RewriteChain {
             message,
             reverts: vec![next.revert],
         };
-        self.process(Some(changed), out, missed)
+        self.process(Some(changed))
     }
 }
 
@@ -113,21 +102,23 @@ pub(crate) fn follow_up_after_upstream(
 ) -> Option<Option<Box<PendingQuery>>> {
     let query = Query::read(received.message).ok()?;
     let next = requested_follow_up(block, &received.request(&query), response)?;
-    let context = QueryContext {
+    let mut context = QueryContext {
         shared,
         snapshot,
         block,
         query: &query,
         received,
+        out,
+        missed: &mut None,
     };
-    match context.run_follow_up(next, out, &mut None) {
-        Ok(outcome) => {
+    match context.run_follow_up(next) {
+        Done(outcome) => {
             outcome.report(block.hooks(), None, &query, received, out);
             if outcome.rcode.is_none() {
                 out.clear();
             }
             Some(None)
         }
-        Err(pending) => Some(Some(pending)),
+        Pending(pending) => Some(Some(pending)),
     }
 }

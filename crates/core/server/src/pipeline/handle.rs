@@ -22,6 +22,9 @@ use crate::fast::FastPathContext;
 use crate::fast::FastPathResult;
 use crate::metrics::tally::WorkerMetrics;
 use crate::pipeline;
+use crate::pipeline::QueryContext;
+use crate::pipeline::QueryProgress::Done;
+use crate::pipeline::QueryProgress::Pending;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::ReceivedMessage;
@@ -101,15 +104,23 @@ pub(crate) fn handle(
     let mut refuse = |rcode| {
         let frame = response_params(block.map(|block| &**block), &query, received);
         writer::empty(out, &query, &frame, rcode, false);
-        Ok(QueryOutcome::answered("", rcode))
+        Done(QueryOutcome::answered("", rcode))
     };
-    let decision = match block {
+    let progress = match block {
         _ if !is_supported_version => refuse(Rcode::BADVERS),
         None => refuse(Rcode::REFUSED),
-        Some(block) => pipeline::run(shared, snapshot, block, &query, received, out, missed),
+        Some(block) => pipeline::run(QueryContext {
+            shared,
+            snapshot,
+            block,
+            query: &query,
+            received,
+            out,
+            missed,
+        }),
     };
-    match decision {
-        Ok(outcome) => {
+    match progress {
+        Done(outcome) => {
             let hooks = block.map_or_else(|| routing.unrouted(), |block| block.hooks());
             outcome.report(hooks, tallies, &query, received, out);
             if outcome.rcode.is_none() {
@@ -120,12 +131,12 @@ pub(crate) fn handle(
             }
             HandleResult::Respond
         }
-        Err(pending) if let Some(signing) = signing => {
+        Pending(pending) if let Some(signing) = signing => {
             // The inline forwarder cannot sign responses.
             *missed = None;
             HandleResult::Resolve(pending.signed(signing))
         }
-        Err(pending) => HandleResult::Resolve(pending),
+        Pending(pending) => HandleResult::Resolve(pending),
     }
 }
 
@@ -174,13 +185,21 @@ fn forward(
         shared.families.malformed.inc();
         return HandleResult::NoResponse;
     };
-    let stages = StageRunner::new(shared, snapshot, block, query, received, pipeline::run);
-    match stages.forward(resolver, out, missed) {
-        Ok(outcome) => {
+    let context = QueryContext {
+        shared,
+        snapshot,
+        block,
+        query,
+        received,
+        out,
+        missed,
+    };
+    match StageRunner::new(&context).forward(resolver, context.out, context.missed) {
+        Done(outcome) => {
             outcome.report(block.hooks(), Some(tallies), query, received, out);
             HandleResult::Respond
         }
-        Err(pending) => HandleResult::Resolve(pending),
+        Pending(pending) => HandleResult::Resolve(pending),
     }
 }
 
@@ -201,14 +220,23 @@ pub(crate) fn retry(
         ..*received
     };
     let snapshot = shared.table.load();
-    match pipeline::run(shared, &snapshot, block, query, received, out, &mut None) {
-        Ok(outcome) => {
+    let progress = pipeline::run(QueryContext {
+        shared,
+        snapshot: &snapshot,
+        block,
+        query,
+        received,
+        out,
+        missed: &mut None,
+    });
+    match progress {
+        Done(outcome) => {
             outcome.report(block.hooks(), None, query, received, out);
             outcome
                 .rcode
                 .map_or(HandleResult::NoResponse, |_| HandleResult::Respond)
         }
-        Err(pending) => HandleResult::Resolve(pending),
+        Pending(pending) => HandleResult::Resolve(pending),
     }
 }
 

@@ -27,6 +27,19 @@ pub(crate) struct QueryOutcome {
     pub(crate) error: Option<Cow<'static, str>>,
     /// The extended DNS error of the response, with its text.
     pub(crate) ede: Option<(Ede, Cow<'static, str>)>,
+    pub(crate) kind: OutcomeKind,
+}
+
+/// The outcomes that follow-up queries and traces treat specially.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OutcomeKind {
+    Ordinary,
+    /// A query filter rejected the query.
+    Filtered,
+    /// The client may not use the upstreams.
+    RecursionRefused,
+    /// The resolver answered without an upstream: from its cache, or for a special-use name.
+    Cached,
 }
 
 impl QueryOutcome {
@@ -37,6 +50,7 @@ impl QueryOutcome {
             rcode: Some(rcode),
             error: None,
             ede: None,
+            kind: OutcomeKind::Ordinary,
         }
     }
 
@@ -46,6 +60,11 @@ impl QueryOutcome {
             error: Some(error.into()),
             ..self
         }
+    }
+
+    /// Returns whether no directive answered the query, or it was dropped or refused.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        self.plugin.is_empty() || matches!(self.rcode, None | Some(Rcode::REFUSED))
     }
 
     /// Reports the outcome to the block's metrics and logs.

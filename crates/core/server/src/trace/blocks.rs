@@ -260,6 +260,14 @@ impl Stage for Traced<dyn Stage> {
         self.inner.rotates_addresses()
     }
 
+    fn serves_chaos_class(&self) -> bool {
+        self.inner.serves_chaos_class()
+    }
+
+    fn always_resolves_cnames(&self) -> bool {
+        self.inner.always_resolves_cnames()
+    }
+
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
         let mut result = self.inner.answer(request);
         // No client is waiting for this thread, so it computes the signatures itself.

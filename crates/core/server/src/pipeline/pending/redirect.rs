@@ -15,12 +15,14 @@ use crate::Chase;
 use crate::ResponseRewriter;
 use crate::clock::now;
 use crate::pipeline;
+use crate::pipeline::QueryContext;
+use crate::pipeline::QueryProgress::Done;
+use crate::pipeline::QueryProgress::Pending;
 use crate::pipeline::aliases;
 use crate::pipeline::aliases::CnameChain;
 use crate::pipeline::aliases::MAX_ALIASES;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::received::ServerState;
-use crate::pipeline::stages::chase::is_unanswered;
 
 impl PendingQuery {
     /// Returns whether any rule may rewrite a CNAME target in the answer.
@@ -81,30 +83,26 @@ impl PendingQuery {
                 snapshot_time: now(),
                 ..self.received()
             };
-            let result = {
-                let snapshot = shared.table.load();
-                let missed = &mut None;
-                pipeline::run(
-                    shared,
-                    &snapshot,
-                    &block,
-                    target_query,
-                    &received,
-                    out,
-                    missed,
-                )
-            };
-            match result {
-                Ok(outcome) => {
+            let progress = pipeline::run(QueryContext {
+                shared,
+                snapshot: &shared.table.load(),
+                block: &block,
+                query: target_query,
+                received: &received,
+                out,
+                missed: &mut None,
+            });
+            match progress {
+                Done(outcome) => {
                     let found = Message::parse(std::mem::take(out)).ok();
-                    let Some(found) = found.filter(|_| !is_unanswered(&outcome)) else {
+                    let Some(found) = found.filter(|_| !outcome.is_unanswered()) else {
                         return with(&reply);
                     };
                     let mut whole = DecodedReply::from_message(&found);
                     CnameChain::from_reply(reply).revert(&mut whole);
                     return with(&whole);
                 }
-                Err(pending) => match pending.wait_condition() {
+                Pending(pending) => match pending.wait_condition() {
                     Some(condition) => condition.progress().await,
                     None => {
                         let pending = self.hand_over_to(pending, reply);

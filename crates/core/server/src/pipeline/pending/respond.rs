@@ -31,7 +31,7 @@ use crate::pipeline::received;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::received::ServerState;
 use crate::pipeline::relay;
-use crate::pipeline::stages;
+use crate::pipeline::stages::forward;
 use crate::pipeline::writer;
 use crate::pipeline::writer::NO_SIZE_LIMIT;
 use crate::pipeline::writer::ResponseParams;
@@ -259,7 +259,7 @@ impl PendingQuery {
     /// Builds the question for the upstreams.
     pub(crate) fn question(&self) -> Option<Question> {
         let query = Query::read(&self.message).ok()?;
-        let question = stages::question(&self.block, &query, self.transport);
+        let question = forward::question(&self.block, &query, self.transport);
         Some(match &self.target {
             Some(target) => question.with_name(target),
             None => question,

@@ -23,6 +23,11 @@ use super::StageRunner;
 use crate::Chase;
 use crate::ChaseKind;
 use crate::ResponseRewriter as _;
+use crate::pipeline;
+use crate::pipeline::QueryContext;
+use crate::pipeline::QueryProgress;
+use crate::pipeline::QueryProgress::Done;
+use crate::pipeline::QueryProgress::Pending;
 use crate::pipeline::aliases::CnameChain;
 use crate::pipeline::aliases::MAX_ALIASES;
 use crate::pipeline::aliases::is_answered_by_cname;
@@ -32,7 +37,6 @@ use crate::pipeline::aliases::redirect;
 use crate::pipeline::aliases::redirected;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::OriginalQuery;
-use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::ReceivedMessage;
 
 impl StageRunner<'_> {
@@ -42,7 +46,7 @@ impl StageRunner<'_> {
         plugin: &'static str,
         chase: Chase,
         out: &mut Vec<u8>,
-    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+    ) -> QueryProgress {
         let chase = self.redirect(chase);
         self.chase_target(plugin, chase, out)
     }
@@ -53,16 +57,16 @@ impl StageRunner<'_> {
         &self,
         outcome: QueryOutcome,
         out: &mut Vec<u8>,
-    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+    ) -> QueryProgress {
         if !may_redirect(self.reverts) {
-            return Ok(outcome);
+            return Done(outcome);
         }
         let message = Message::parse(out.clone()).ok();
         let Some(chase) = message.and_then(|message| redirected(self.reverts, &message)) else {
-            return Ok(outcome);
+            return Done(outcome);
         };
         if is_answered_by_cname(self.query.qtype) {
-            return Ok(self.write(outcome.plugin, &chase.reply, None, out));
+            return Done(self.write(outcome.plugin, &chase.reply, None, out));
         }
         self.chase_target(outcome.plugin, chase, out)
     }
@@ -87,12 +91,7 @@ impl StageRunner<'_> {
     }
 
     /// Resolves the target of a partial response, and combines both responses.
-    fn chase_target(
-        &self,
-        plugin: &'static str,
-        chase: Chase,
-        out: &mut Vec<u8>,
-    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+    fn chase_target(&self, plugin: &'static str, chase: Chase, out: &mut Vec<u8>) -> QueryProgress {
         let Chase {
             reply,
             target,
@@ -104,14 +103,14 @@ impl StageRunner<'_> {
             let resolver = self.block.resolver();
             let Some(resolver) = resolver.filter(|resolver| self.may_recurse(resolver, &target))
             else {
-                return Ok(self.write(plugin, &reply, None, out));
+                return Done(self.write(plugin, &reply, None, out));
             };
             if target == self.query.qname.to_name() {
                 return self.forward(resolver, out, &mut None);
             }
         }
         if self.received.aliases >= MAX_ALIASES {
-            return Ok(self.fail_cname_loop(plugin, out));
+            return Done(self.fail_cname_loop(plugin, out));
         }
         let message = query_for_target(&target, self.received.message, self.query);
         let received = ReceivedMessage {
@@ -122,28 +121,34 @@ impl StageRunner<'_> {
         let query = Query::read(&message).ok();
         let block_for = |query| self.block.block_for_target(&received.request(query));
         let (Some(block), Some(query)) = (query.as_ref().and_then(block_for), &query) else {
-            return Ok(self.write(plugin, &reply, None, out));
+            return Done(self.write(plugin, &reply, None, out));
         };
-        let (shared, snapshot) = (self.shared, self.snapshot);
-        let result =
-            (self.run_subquery)(shared, snapshot, &block, query, &received, out, &mut None);
-        match result {
-            Ok(outcome) if is_unanswered(&outcome) => Ok(self.write(plugin, &reply, None, out)),
-            Ok(outcome) => {
+        let progress = pipeline::run(QueryContext {
+            shared: self.shared,
+            snapshot: self.snapshot,
+            block: &block,
+            query,
+            received: &received,
+            out,
+            missed: &mut None,
+        });
+        match progress {
+            Done(outcome) if outcome.is_unanswered() => Done(self.write(plugin, &reply, None, out)),
+            Done(outcome) => {
                 let Ok(message) = Message::parse(mem::take(out)) else {
-                    return Ok(self.write(plugin, &reply, None, out));
+                    return Done(self.write(plugin, &reply, None, out));
                 };
                 let mut whole = DecodedReply::from_message(&message);
                 CnameChain::from_reply(reply).revert(&mut whole);
                 let ede = message.ede().map(|ede| (ede, String::new()));
                 let written = self.write(plugin, &whole, ede, out);
-                Ok(QueryOutcome {
+                Done(QueryOutcome {
                     error: written.error.or(outcome.error),
                     ..written
                 })
             }
             // Restart the whole query once the condition is met.
-            Err(pending) => Err(match pending.wait_condition() {
+            Pending(pending) => Pending(match pending.wait_condition() {
                 Some(condition) => self.pending("", Vec::new(), None).retry_after(condition),
                 None => pending.chased_from(
                     plugin,
@@ -194,9 +199,4 @@ impl StageRunner<'_> {
         let outcome = self.empty(out, plugin, Rcode::SERVFAIL);
         outcome.with_error("the CNAME chain loops or is too long")
     }
-}
-
-/// Returns whether no directive answered the query, or it was dropped or refused.
-pub(crate) fn is_unanswered(outcome: &QueryOutcome) -> bool {
-    outcome.plugin.is_empty() || matches!(outcome.rcode, None | Some(Rcode::REFUSED))
 }

@@ -6,18 +6,15 @@ use portolan_proto::Rcode;
 
 use super::StageRunner;
 use crate::SigningJob;
-use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::pending::PendingQuery;
+use crate::pipeline::QueryProgress;
+use crate::pipeline::QueryProgress::Done;
+use crate::pipeline::QueryProgress::Pending;
 use crate::pipeline::wait_condition::WaitCondition;
 
 impl StageRunner<'_> {
     /// Submits a signing job and makes the query retry when it is done. Writes SERVFAIL if the
     /// query is too old or the queue is full.
-    pub(super) fn await_signatures(
-        &self,
-        job: SigningJob,
-        out: &mut Vec<u8>,
-    ) -> Result<QueryOutcome, Box<PendingQuery>> {
+    pub(super) fn await_signatures(&self, job: SigningJob, out: &mut Vec<u8>) -> QueryProgress {
         let waited = self
             .received
             .snapshot_time
@@ -26,11 +23,11 @@ impl StageRunner<'_> {
             "signing timed out"
         } else if let Some(ready) = job.submit() {
             let pending = self.pending("dnssec", Vec::new(), None);
-            return Err(pending.retry_after(WaitCondition::Signatures(ready)));
+            return Pending(pending.retry_after(WaitCondition::Signatures(ready)));
         } else {
             "too many queries are waiting for signatures"
         };
-        Ok(self.empty(out, "dnssec", Rcode::SERVFAIL).with_error(why))
+        Done(self.empty(out, "dnssec", Rcode::SERVFAIL).with_error(why))
     }
 }
 

@@ -1,0 +1,104 @@
+//! Answers from the cache, and the questions that are sent to upstreams.
+
+use portolan_forward::ForwardAnswer;
+use portolan_forward::ImmediateAnswer;
+use portolan_forward::Question;
+use portolan_forward::Resolver;
+use portolan_forward::Transport as UpstreamTransport;
+use portolan_proto::Ede;
+use portolan_proto::Message;
+use portolan_proto::Query;
+use portolan_proto::Rcode;
+
+use super::StageRunner;
+use crate::RuntimeBlock;
+use crate::Transport;
+use crate::local::ttl_limit::ttl_limit;
+use crate::pipeline::QueryProgress;
+use crate::pipeline::QueryProgress::Done;
+use crate::pipeline::QueryProgress::Pending;
+use crate::pipeline::outcome::OutcomeKind;
+use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::relay;
+use crate::pipeline::writer;
+
+impl StageRunner<'_> {
+    /// Answers from the cache, or returns a pending query for the upstreams and leaves its question
+    /// in `missed`.
+    pub(crate) fn forward(
+        &self,
+        resolver: &Resolver,
+        out: &mut Vec<u8>,
+        missed: &mut Option<Question>,
+    ) -> QueryProgress {
+        let query = self.query;
+        let client = self.received.client.ip();
+        if !resolver.allows(&query.qname, client) {
+            let refused = &self.block.hooks().refused_clients;
+            refused.log(resolver, &query.qname, client, self.received.now);
+            let params = self.params.with_ede(Ede::PROHIBITED, RECURSION_NOT_ALLOWED);
+            writer::empty(out, query, &params, Rcode::REFUSED, false);
+            return Done(QueryOutcome {
+                ede: Some((Ede::PROHIBITED, RECURSION_NOT_ALLOWED.into())),
+                kind: OutcomeKind::RecursionRefused,
+                ..QueryOutcome::answered("forward", Rcode::REFUSED)
+            });
+        }
+        let question = missed.get_or_insert_default();
+        question.refill(query, upstream_transport(self.received.transport));
+        pass_options(question, query, self.block);
+        let Some(known) = resolver.immediate_answer(question, self.received.now) else {
+            return Pending(self.pending("forward", Vec::new(), None));
+        };
+        let name_and_type = (&query.qname, query.qtype);
+        let limit = |message: &Message| {
+            ttl_limit(self.block.local(), self.snapshot, name_and_type, message)
+        };
+        let rcode = match known {
+            ImmediateAnswer::Cached(kept) => {
+                relay::write_cached(out, query, &self.params, &kept, limit(kept.message()))
+            }
+            made @ ImmediateAnswer::Synthesized(_) => {
+                let ForwardAnswer {
+                    mut message, ede, ..
+                } = made.into_answer();
+                let max_ttl = limit(&message);
+                message.map_ttls(|ttl| ttl.min(max_ttl));
+                relay::write(out, query, &self.params, &message, ede)
+            }
+        };
+        self.block.startup().shorten_ttls(out);
+        Done(QueryOutcome {
+            kind: OutcomeKind::Cached,
+            ..QueryOutcome::answered("cache", rcode)
+        })
+    }
+}
+
+/// Builds the question that `block` sends to its upstreams for `query`.
+pub(crate) fn question(block: &RuntimeBlock, query: &Query<'_>, transport: Transport) -> Question {
+    let mut question = Question::from_query(query, upstream_transport(transport));
+    pass_options(&mut question, query, block);
+    question
+}
+
+/// Copies the EDNS options that `block` passes on from `query` to `question`.
+fn pass_options(question: &mut Question, query: &Query<'_>, block: &RuntimeBlock) {
+    let codes = block.passed_options();
+    if !codes.is_empty() {
+        question.pass_options(query, codes);
+    }
+}
+
+/// Returns the upstream transport for a query that arrived over `transport`.
+fn upstream_transport(transport: Transport) -> UpstreamTransport {
+    match transport {
+        Transport::Udp => UpstreamTransport::Udp,
+        Transport::Tcp | Transport::Tls | Transport::Https | Transport::Quic => {
+            UpstreamTransport::Tcp
+        }
+    }
+}
+
+/// The extended error text for a client that may not use the upstreams.
+const RECURSION_NOT_ALLOWED: &str = "recursion is not allowed for this client";
