@@ -20,10 +20,9 @@ use portolan_forward::HostInterfaceAddress;
 use portolan_problems::Problem;
 use portolan_problems::ProblemReporter;
 use portolan_server::Server;
+use portolan_server::bind;
 use tokio::time::Instant;
 use tokio::time::sleep_until;
-
-use crate::addresses;
 
 /// The interval at which the host's addresses are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,7 +55,7 @@ impl BindWatcher {
         self.config = has_bind.then(|| Arc::new(config.clone()));
         self.due = Instant::now() + CHECK_INTERVAL;
         self.reporter.clear(problems::BIND_FAILED, "");
-        if let Ok(interfaces) = addresses::interfaces() {
+        if let Ok(interfaces) = bind::interfaces() {
             self.report(config, &interfaces);
         }
     }
@@ -70,7 +69,7 @@ impl BindWatcher {
         loop {
             sleep_until(self.due).await;
             self.due = Instant::now() + CHECK_INTERVAL;
-            let Ok(interfaces) = addresses::interfaces() else {
+            let Ok(interfaces) = bind::interfaces() else {
                 continue;
             };
             self.report(&config, &interfaces);
@@ -108,7 +107,7 @@ impl BindWatcher {
 
 /// Returns the warnings of `portolan check` for the addresses of a block that the host lacks.
 pub(crate) fn warnings(bind: &[Located<Bind>]) -> Vec<String> {
-    let interfaces = addresses::interfaces().unwrap_or_default();
+    let interfaces = bind::interfaces().unwrap_or_default();
     let problems = inspect(bind, &interfaces).into_iter();
     let missing = problems.filter(|problem| problem.kind != problems::NO_LISTENER);
     missing
@@ -126,7 +125,7 @@ fn inspect(bind: &[Located<Bind>], interfaces: &[HostInterfaceAddress]) -> Vec<P
                 BindTarget::Interface(name)
                 | BindTarget::Address {
                     scope: Some(name), ..
-                } if addresses::interface_index(name).is_none() => {
+                } if bind::interface_index(name).is_none() => {
                     Some(problems::interface_missing(name, position))
                 }
                 BindTarget::Address { address, .. } => {
@@ -138,7 +137,7 @@ fn inspect(bind: &[Located<Bind>], interfaces: &[HostInterfaceAddress]) -> Vec<P
                 BindTarget::Interface(name) => {
                     // An interface has a link-local address before it is configured.
                     let is_own = |own: &HostInterfaceAddress| {
-                        own.interface == *name && !addresses::is_link_local(own.address)
+                        own.interface == *name && !bind::is_link_local(own.address)
                     };
                     (!interfaces.iter().any(is_own)).then(|| {
                         let title = format!("The interface {name} has no routable address.");
@@ -187,7 +186,7 @@ fn lacks_listener(
     let open = server.listeners();
     config.blocks.iter().any(|block| {
         block.keys.iter().any(|key| {
-            let wanted = addresses::listeners_among(&block.bind, key.scheme, key.port, interfaces);
+            let wanted = bind::listeners_among(&block.bind, key.scheme, key.port, interfaces);
             wanted.is_ok_and(|wanted| wanted.keys().any(|addr| !open.contains(addr)))
         })
     })

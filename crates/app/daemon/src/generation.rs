@@ -5,7 +5,6 @@ mod build;
 mod listeners;
 mod local;
 mod next;
-mod rrl;
 mod source_set;
 mod upstreams;
 

@@ -3,18 +3,13 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_certificates::CertificateSource;
 use portolan_certificates::CertificateWatcher;
 use portolan_certificates::ClientAuth;
 use portolan_certificates::ServerTls;
 use portolan_client::authorities;
 use portolan_client::system_authorities;
-use portolan_config::DdrPolicy;
-use portolan_config::Tls;
-use portolan_config::TlsCertificateSource;
-use portolan_config::{self as config};
-use portolan_server::DesignatedResolver;
-use portolan_server::ListenAddr;
+use portolan_server::tls;
+use portolan_server::tls::Tls;
 
 /// Builds the TLS settings of a directive, with certificates that reload on change. Returns `None`
 /// if TLS is off.
@@ -32,7 +27,7 @@ pub(crate) fn serve(
     let stores = directive
         .certificates
         .iter()
-        .map(|it| watcher.watch(origin(it), is_running));
+        .map(|it| watcher.watch(it.clone(), is_running));
     let mut tls = ServerTls::new(stores.collect::<Result<_, _>>()?, client_auth(directive)?)?;
     if let Some(path) = &directive.keylog {
         let file = watcher.key_file(path);
@@ -41,47 +36,10 @@ pub(crate) fn serve(
     Ok(Some(Arc::new(tls)))
 }
 
-/// Returns the description of an encrypted listener that is advertised to plain DNS clients, or
-/// `None` if it is not advertised.
-pub(crate) fn designated(
-    directive: &Tls,
-    addr: ListenAddr,
-    tls: &Arc<ServerTls>,
-) -> Option<DesignatedResolver> {
-    let config::DdrSettings {
-        policy,
-        name,
-        addresses,
-    } = directive.designated.clone();
-    let is_advertised = match policy {
-        DdrPolicy::Off => false,
-        // A client that has to discover the listener has no client certificate for it.
-        DdrPolicy::Verifiable => directive.client_auth != config::ClientAuth::Required,
-        DdrPolicy::Always => true,
-    };
-    is_advertised.then(|| DesignatedResolver {
-        addr,
-        tls: Arc::clone(tls),
-        name,
-        addresses,
-        always: policy == DdrPolicy::Always,
-    })
-}
-
-/// Translates the configured source of a certificate.
-pub(crate) fn origin(certificate: &TlsCertificateSource) -> CertificateSource {
-    match certificate.clone() {
-        TlsCertificateSource::Files { chain, key } => CertificateSource::Files { chain, key },
-        TlsCertificateSource::Traefik(file) => CertificateSource::Traefik(file),
-        TlsCertificateSource::Caddy(directory) => CertificateSource::Caddy(directory),
-        TlsCertificateSource::SelfSigned => CertificateSource::SelfSigned,
-    }
-}
-
 /// Builds the client certificate policy, or returns `None` if client certificates are not
 /// requested.
 pub(crate) fn client_auth(directive: &Tls) -> anyhow::Result<Option<ClientAuth>> {
-    if directive.client_auth == config::ClientAuth::No {
+    if directive.client_auth == tls::ClientAuth::No {
         return Ok(None);
     }
     let authorities = match &directive.authorities {
@@ -92,6 +50,6 @@ pub(crate) fn client_auth(directive: &Tls) -> anyhow::Result<Option<ClientAuth>>
     };
     Ok(Some(ClientAuth {
         authorities,
-        is_optional: directive.client_auth == config::ClientAuth::IfGiven,
+        is_optional: directive.client_auth == tls::ClientAuth::IfGiven,
     }))
 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
 use portolan_server::BatchResponder;
@@ -24,7 +25,6 @@ use portolan_server::Families;
 use portolan_server::ListenerRouting;
 use portolan_server::LocalLayer;
 use portolan_server::RuntimeBlock;
-use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
 use portolan_table::RecordRow;
@@ -127,7 +127,7 @@ fn responder(size: u32) -> BatchResponder {
         zones: vec![Name::root()],
         fallthrough: Fallthrough::Never,
         fallthrough_unsupported: false,
-        unknown: UnknownNameAction::NxDomain,
+        unknown: UnknownAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 5,

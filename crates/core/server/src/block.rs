@@ -1,6 +1,7 @@
 //! The runtime form of a server block, and the selection of the block for a query.
 
 pub(crate) mod access;
+pub mod cancel;
 pub(crate) mod refused_clients;
 pub(crate) mod routing;
 pub(crate) mod startup;

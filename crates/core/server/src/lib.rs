@@ -1,15 +1,19 @@
 //! The DNS server: listeners, stages and limits, from a received query to its response.
 //!
-//! ```text
-//! listener ── Routing ── RuntimeBlock ── local layers ── cache ── forward ── whoami
-//! (a scheme)   (zones)    (one server block: its stages in order)
-//! ```
+//! | module | job |
+//! |---|---|
+//! | `listen` | sockets, transports and client limits, with the directives that configure them |
+//! | `block` | server blocks, and the selection of the block for a query |
+//! | `fast` | the fast path, for simple queries |
+//! | `pipeline` | the general path: query filters, stages and response filters |
+//! | `plugin` | the traits that directives in other crates implement |
+//! | `local`, `zones` | answers from the record table and from zones |
+//! | `trace` | a query run without side effects, to explain its answer |
 //!
-//! A query is first handled inline, on the thread or task that read it (`pipeline::handle`), which
-//! is enough for local names and cache hits. A query that needs an upstream becomes a
-//! `PendingQuery` and finishes on the query runtime, subject to a concurrency limit. So does
-//! a query for a name that a source may still be loading ([`Startup`]). The crate does not read
-//! configuration: the caller provides its blocks and sockets.
+//! A query is first handled inline, on the thread or task that read it, which is enough for local
+//! names and cache hits. A query that needs an upstream becomes a `PendingQuery` and finishes on
+//! the query runtime, subject to a concurrency limit. So does a query for a name that a source may
+//! still be loading ([`StartupProgress`]).
 
 #![forbid(unsafe_code)]
 
@@ -51,11 +55,14 @@ pub use any::MinimalAnyStage;
 pub use block::BlockComponents;
 pub use block::BlockHooks;
 pub use block::RuntimeBlock;
+pub use block::cancel;
 pub use block::refused_clients::RefusedClientLog;
 pub use block::routing::ListenerRouting;
 pub use block::startup::StartupProgress;
 pub use block::tsig::TsigPolicy;
+pub use block::tsig::setup as tsig;
 pub use block::view::ViewConditions;
+pub use block::view::setup as view;
 pub use bufsize::BufsizeFilter;
 pub use chaos::ChaosStage;
 pub use dns64::Dns64Filter;
@@ -65,23 +72,25 @@ pub use host_name::host_name;
 pub use listen::address::BindError;
 pub use listen::address::ListenAddr;
 pub use listen::address::ListenScheme;
-pub use listen::address::SocketOptions;
+pub use listen::bind;
 pub use listen::discovery::DesignatedResolver;
 pub use listen::discovery::DiscoveryStage;
+pub use listen::https::setup as https;
 pub use listen::limits::ClientLimits;
-pub use listen::limits::TimeoutOverrides;
-pub use listen::proxyproto::ProxyPolicy;
-pub use listen::proxyproto::TrustedProxies;
+pub use listen::multisocket;
+pub use listen::proxyproto::setup as proxyproto;
+pub use listen::quic::setup as quic;
 pub use listen::responder::BatchResponder;
 pub use listen::rrl::RateLimiter;
-pub use listen::rrl::RateLimits;
+pub use listen::rrl::setup as rrl;
 pub use listen::settings::ListenerSettings;
+pub use listen::timeouts;
+pub use listen::tls;
 pub use loadbalance::AddressWeights;
 pub use loadbalance::LoadBalanceFilter;
 pub use loadbalance::WeightsError;
 pub use local::Fallthrough;
 pub use local::LocalLayer;
-pub use local::UnknownNameAction;
 pub use local::networks::ClientNetworks;
 pub use local::networks::HostNetworks;
 pub use local::rotation::RotationCounters;
@@ -107,6 +116,7 @@ pub use plugin::stage::Chase;
 pub use plugin::stage::ChaseKind;
 pub use plugin::stage::Stage;
 pub use plugin::stage::StageResult;
+pub use portolan_corefile::unknown_action::UnknownAction as UnknownNameAction;
 pub use rewrite::AliasRewrite;
 pub use rewrite::NameMatch;
 pub use rewrite::NameRewrite;

@@ -6,6 +6,7 @@ pub(crate) mod ttl_limit;
 
 use std::net::IpAddr;
 
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Name;
 use portolan_proto::Qname;
 use portolan_proto::Rcode;
@@ -36,7 +37,7 @@ pub struct LocalLayer {
     /// HTTPS and SVCB queries do so only in the `hosts` layer.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name that does not fall through.
-    pub unknown: UnknownNameAction,
+    pub unknown: UnknownAction,
     /// Whether this is the layer of the `hosts` directive. As in CoreDNS, it handles PTR queries
     /// regardless of `zones`, and unknown PTR names fall through regardless of `fallthrough`.
     pub is_hosts: bool,
@@ -58,21 +59,6 @@ pub enum Fallthrough {
     Never,
     /// Names within one of these zones fall through.
     Within(Vec<Name>),
-}
-
-/// The response to a name that no local layer contains.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UnknownNameAction {
-    /// No response at all.
-    Drop,
-    /// NXDOMAIN with a SOA.
-    NxDomain,
-    /// REFUSED.
-    Refused,
-    /// NOERROR without records, with a SOA.
-    NoData,
-    /// SERVFAIL.
-    ServFail,
 }
 
 /// The result of looking up a question in the local layers.
@@ -161,12 +147,10 @@ impl LocalLayer {
         match self.unknown {
             // RFC 8020 §2: NXDOMAIN would deny the name's other types, and the
             // names below it, as well.
-            UnknownNameAction::NxDomain if exists => Some(Rcode::NOERROR),
-            UnknownNameAction::NxDomain => Some(Rcode::NXDOMAIN),
-            UnknownNameAction::NoData => Some(Rcode::NOERROR),
-            UnknownNameAction::Drop | UnknownNameAction::Refused | UnknownNameAction::ServFail => {
-                None
-            }
+            UnknownAction::NxDomain if exists => Some(Rcode::NOERROR),
+            UnknownAction::NxDomain => Some(Rcode::NXDOMAIN),
+            UnknownAction::NoData => Some(Rcode::NOERROR),
+            UnknownAction::Drop | UnknownAction::Refused | UnknownAction::ServFail => None,
         }
     }
 
@@ -284,7 +268,7 @@ pub(crate) fn unhandled_fallthrough<'a>(
     let consulted = || layers.iter().filter(|layer| layer.serves(qname, qtype));
     let layer = consulted().find(|layer| {
         let is_implicit = layer.falls_through(qname, qtype) && !layer.fallthrough.covers(qname);
-        is_implicit && layer.unknown != UnknownNameAction::ServFail
+        is_implicit && layer.unknown != UnknownAction::ServFail
     })?;
     let exists = consulted().any(|layer| {
         let found = snapshot.lookup(layer.layer, qname.as_wire(), qtype);

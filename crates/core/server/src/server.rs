@@ -26,7 +26,6 @@ use crate::ListenAddr;
 use crate::ListenScheme;
 use crate::ListenerRouting;
 use crate::QueryTrace;
-use crate::SocketOptions;
 use crate::TraceRequest;
 use crate::clock::now;
 use crate::listen::address::ListenerSockets;
@@ -39,6 +38,7 @@ use crate::listen::tcp;
 use crate::listen::udp::UdpWorker;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
+use crate::multisocket::SocketOptions;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::ServerState;
 use crate::trace;
@@ -158,7 +158,7 @@ impl Server {
         for (addr, routing) in routings {
             match (listeners.get(&addr), opened.remove(&addr)) {
                 (Some(listener), _) => {
-                    let has_changed = listener.options != routing.sockets();
+                    let has_changed = !listener.options.has_same_effect(routing.sockets());
                     let pending = has_changed.then(|| problems::socket_options_pending(addr));
                     listener
                         .reporter

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::Mutex;
 
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Class;
 use portolan_proto::Message;
 use portolan_proto::Name;
@@ -29,7 +30,6 @@ use crate::ListenerRouting;
 use crate::LocalLayer;
 use crate::RuntimeBlock;
 use crate::Transport;
-use crate::UnknownNameAction;
 use crate::clock::now;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
@@ -112,7 +112,7 @@ pub(crate) fn layer(id: u16) -> LocalLayer {
         zones: vec![Name::root()],
         fallthrough: Fallthrough::Never,
         fallthrough_unsupported: false,
-        unknown: UnknownNameAction::NxDomain,
+        unknown: UnknownAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 30,

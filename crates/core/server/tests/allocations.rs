@@ -13,6 +13,7 @@ use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_forward::CacheConfig;
 use portolan_forward::CacheLabels;
 use portolan_forward::ForwardConfig;
@@ -33,7 +34,6 @@ use portolan_server::ListenerRouting;
 use portolan_server::LocalLayer;
 use portolan_server::RuntimeBlock;
 use portolan_server::Server;
-use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
 use portolan_table::RecordRow;
@@ -196,7 +196,7 @@ fn routing(families: &Families, resolver: &Resolver, port: u16) -> ListenerRouti
         zones: vec!["test".parse().expect("a name")],
         fallthrough: Fallthrough::Never,
         fallthrough_unsupported: false,
-        unknown: UnknownNameAction::NxDomain,
+        unknown: UnknownAction::NxDomain,
         is_hosts: false,
         is_derived: false,
         negative_ttl: 5,

@@ -3,30 +3,27 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use anyhow::Context as _;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::ValidatedConfig;
-use portolan_config::{self as config};
 use portolan_corefile::location::ConfigLocation;
 use portolan_forward::AllowedClients;
 use portolan_forward::HostInterfaceAddress;
 use portolan_proto::Name;
+use portolan_server::DesignatedResolver;
 use portolan_server::DiscoveryStage;
 use portolan_server::ListenAddr;
 use portolan_server::ListenScheme;
 use portolan_server::ListenerRouting;
 use portolan_server::ListenerSettings;
-use portolan_server::ProxyPolicy;
-use portolan_server::SocketOptions;
+use portolan_server::RateLimiter;
 use portolan_server::Stage;
-use portolan_server::TimeoutOverrides;
-use portolan_server::TrustedProxies;
+use portolan_server::bind;
+use portolan_server::multisocket::SocketOptions;
 
-use crate::addresses;
 use crate::services::SharedServices;
 use crate::tls;
 
@@ -42,17 +39,17 @@ pub(super) struct ListenerSetup {
 }
 
 impl ListenerSetup {
-    pub(super) fn new(config: &ValidatedConfig, parts: &SharedServices) -> anyhow::Result<Self> {
-        let (watcher, running) = (&parts.certificates, parts.server.listeners());
+    pub(super) fn new(config: &ValidatedConfig, services: &SharedServices) -> anyhow::Result<Self> {
+        let (watcher, running) = (&services.certificates, services.server.listeners());
         let mut listeners = Self::default();
         if config.blocks.iter().any(|block| !block.bind.is_empty()) {
-            listeners.interfaces = addresses::interfaces()?;
+            listeners.interfaces = bind::interfaces()?;
         }
         let mut designated = Vec::new();
         for (addr, blocks) in blocks_by_listener(config, &listeners.interfaces)? {
             let mut settings = settings(addr.scheme, &blocks);
             if addr.scheme == ListenScheme::Dns {
-                settings.rate_limiter = Some(super::rrl::limiter(&blocks, parts));
+                settings.rate_limiter = Some(rate_limiter(&blocks, services));
             } else {
                 let directive = first(&blocks, |block| &block.tls).with_context(|| {
                     let label = addr.label();
@@ -65,12 +62,12 @@ impl ListenerSetup {
                 settings.tls = tls::serve(directive, watcher, running.contains(&addr))
                     .with_context(location)?;
                 let tls = settings.tls.as_ref().filter(|_| serves_root(addr, &blocks));
-                designated.extend(tls.and_then(|tls| tls::designated(directive, addr, tls)));
+                designated.extend(
+                    tls.and_then(|tls| DesignatedResolver::advertised(directive, addr, tls)),
+                );
             }
             let sockets = first(&blocks, |block| &block.multisocket);
-            let sockets = sockets
-                .map(|it| translate_sockets(it.value))
-                .unwrap_or_default();
+            let sockets = sockets.map(|it| it.value).unwrap_or_default();
             listeners.settings.insert(addr, (sockets, settings));
         }
         let is_encrypted = listeners
@@ -123,9 +120,7 @@ fn blocks_by_listener<'c>(
     for block in &config.blocks {
         let ports: BTreeSet<_> = block.keys.iter().map(|it| (it.scheme, it.port)).collect();
         for (scheme, port) in ports {
-            for addr in
-                addresses::listeners_among(&block.bind, scheme, port, interfaces)?.into_keys()
-            {
+            for addr in bind::listeners_among(&block.bind, scheme, port, interfaces)?.into_keys() {
                 listeners.entry(addr).or_default().push(&block.value);
             }
         }
@@ -150,17 +145,26 @@ fn settings(scheme: ListenScheme, blocks: &[&ServerBlock]) -> ListenerSettings {
         .map(|it| it.value)
         .unwrap_or_default();
     ListenerSettings {
-        timeouts: timeouts
-            .map(|it| translate_timeouts(it.value))
-            .unwrap_or_default(),
+        timeouts: timeouts.map(|it| it.value).unwrap_or_default(),
         tls: None,
         rate_limiter: None,
-        proxies: first(blocks, |block| &block.proxyproto).map(|it| proxies(it)),
+        proxies: first(blocks, |block| &block.proxyproto).map(|it| it.value.clone()),
         max_connections: https
             .max_connections
             .filter(|_| scheme == ListenScheme::Https),
         max_streams: first(blocks, |block| &block.quic).and_then(|it| it.max_streams),
     }
+}
+
+fn rate_limiter(blocks: &[&ServerBlock], services: &SharedServices) -> Arc<RateLimiter> {
+    let blocks = blocks
+        .iter()
+        .map(|block| (block.zones().collect(), &block.rrl[..]));
+    Arc::new(RateLimiter::new(
+        AllowedClients::local(services.sources.network.neighbors()),
+        &blocks.collect::<Vec<_>>(),
+        services.server_families.clone(),
+    ))
 }
 
 /// Returns a directive from the first block that contains it.
@@ -169,42 +173,4 @@ fn first<'b, T>(
     directive: fn(&ServerBlock) -> &Option<Located<T>>,
 ) -> Option<&'b Located<T>> {
     blocks.iter().find_map(|block| directive(block).as_ref())
-}
-
-/// Converts a `proxyproto` directive to the policy for accepting PROXY protocol headers.
-fn proxies(directive: &config::ProxyProto) -> TrustedProxies {
-    TrustedProxies {
-        allowed: match directive.allow.as_slice() {
-            [] => AllowedClients::default(),
-            ranges => ranges.iter().copied().collect(),
-        },
-        others: match directive.default {
-            config::ProxyPolicy::Use => ProxyPolicy::Use,
-            config::ProxyPolicy::Ignore => ProxyPolicy::Ignore,
-            config::ProxyPolicy::Reject => ProxyPolicy::Reject,
-            config::ProxyPolicy::Skip => ProxyPolicy::Skip,
-        },
-    }
-}
-
-/// Translates a `multisocket` directive.
-fn translate_sockets(from: config::Multisocket) -> SocketOptions {
-    let octets = |octets| usize::try_from(octets).unwrap_or(usize::MAX);
-    let defaults = SocketOptions::default();
-    SocketOptions {
-        count: from.sockets.map(usize::from).and_then(NonZeroUsize::new),
-        receive_buffer: from.receive_buffer.map_or(defaults.receive_buffer, octets),
-        send_buffer: from.send_buffer.map(octets),
-        segmentation: from.segmentation,
-    }
-}
-
-/// Translates a `timeouts` directive.
-fn translate_timeouts(from: config::Timeouts) -> TimeoutOverrides {
-    TimeoutOverrides {
-        read: from.read,
-        write: from.write,
-        idle: from.idle,
-        queries: from.queries,
-    }
 }

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use portolan_config::ServerBlock;
-use portolan_config::TsigRequirement;
 use portolan_config::ValidatedConfig;
 use portolan_server::TsigPolicy;
+use portolan_server::tsig::Tsig;
 use portolan_tsig::TsigKeyring;
 
 /// Collects the TSIG keys of all blocks. Every block may use any of them.
@@ -18,29 +18,11 @@ pub(crate) fn keys(config: &ValidatedConfig) -> Arc<TsigKeyring> {
 /// Returns the TSIG verifier of a block that contains the directive or refers to a key, otherwise
 /// `None`.
 pub(super) fn tsig(block: &ServerBlock, keys: &Arc<TsigKeyring>) -> Option<Arc<TsigPolicy>> {
-    let keys = Arc::clone(keys);
-    let tsig = match &block.tsig {
-        Some(tsig) => TsigPolicy {
-            keys,
-            zones: tsig.zones.clone(),
-            types: required_values(&tsig.require),
-            opcodes: required_values(&tsig.require_opcode),
-        },
-        None if block.references_tsig_keys() => TsigPolicy {
-            keys,
-            zones: block.zones().cloned().collect(),
-            types: Some(Vec::new()),
-            opcodes: Some(Vec::new()),
-        },
+    let settings = match &block.tsig {
+        Some(tsig) => tsig.value.clone(),
+        None if block.references_tsig_keys() => Tsig::optional(block.zones().cloned().collect()),
         None => return None,
     };
-    Some(Arc::new(tsig))
-}
-
-/// Returns the values that require a signature, or `None` if all do.
-fn required_values<T: Clone>(required: &TsigRequirement<T>) -> Option<Vec<T>> {
-    match required {
-        TsigRequirement::All => None,
-        TsigRequirement::Only(some) => Some(some.clone()),
-    }
+    let keys = Arc::clone(keys);
+    Some(Arc::new(TsigPolicy { keys, settings }))
 }

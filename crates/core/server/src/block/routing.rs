@@ -12,12 +12,12 @@ use crate::BlockHooks;
 use crate::DnsRequest;
 use crate::ListenerSettings;
 use crate::RuntimeBlock;
-use crate::SocketOptions;
 use crate::block::ZoneRoutes;
 use crate::block::access::AccessRules;
 use crate::block::closest_route;
 use crate::block::route_query;
 use crate::metrics::BlockMetrics;
+use crate::multisocket::SocketOptions;
 
 /// The zones of one listener with the server blocks that serve them, and the listener's settings.
 #[derive(Debug)]

@@ -1,4 +1,6 @@
-//! The `tsig` directive: verifies signed queries and signs their responses (RFC 8945).
+//! TSIG: verifies signed queries and signs their responses (RFC 8945).
+
+pub mod setup;
 
 use std::sync::Arc;
 
@@ -13,18 +15,17 @@ use portolan_tsig::TsigKeyring;
 use portolan_tsig::TsigSigner;
 use portolan_tsig::unix_seconds;
 
+use self::setup::Tsig;
+use self::setup::TsigRequirement;
+
 /// The TSIG keys of a server block, and the messages that it requires to be signed. A block without
 /// a policy ignores signatures.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct TsigPolicy {
-    /// The accepted keys.
+    /// The accepted keys, which are those of all server blocks.
     pub keys: Arc<TsigKeyring>,
-    /// The zones that the policy applies to.
-    pub zones: Vec<Name>,
-    /// The query types that must be signed; `None` for all.
-    pub types: Option<Vec<Rtype>>,
-    /// The opcodes that must be signed; `None` for all.
-    pub opcodes: Option<Vec<Opcode>>,
+    /// The zones that the policy applies to, and the messages that must be signed.
+    pub settings: Tsig,
 }
 
 /// The TSIG signer for the response to a signed query, with the response's size limit.
@@ -66,29 +67,31 @@ impl TsigPolicy {
 
     /// Returns whether the policy requires `query` to be signed.
     pub(crate) fn requires(&self, query: &Query<'_>) -> bool {
-        let Self { types, opcodes, .. } = self;
-        let opcode = query.flags.opcode();
+        let Tsig {
+            require,
+            require_opcode,
+            ..
+        } = &self.settings;
         self.covers(query)
-            && (types
-                .as_ref()
-                .is_none_or(|some| some.contains(&query.qtype))
-                || opcodes.as_ref().is_none_or(|some| some.contains(&opcode)))
+            && (require.applies_to(&query.qtype)
+                || require_opcode.applies_to(&query.flags.opcode()))
     }
 
     fn covers(&self, query: &Query<'_>) -> bool {
-        self.zones.iter().any(|zone| query.qname.is_within(zone))
+        self.settings
+            .zones
+            .iter()
+            .any(|zone| query.qname.is_within(zone))
     }
 
     /// Returns whether any ordinary query has to be signed, as opposed to transfers only.
     pub(crate) fn restricts_queries(&self) -> bool {
         let is_ordinary = |qtype: &Rtype| !matches!(*qtype, Rtype::AXFR | Rtype::IXFR);
-        let Self { types, opcodes, .. } = self;
-        types
-            .as_ref()
-            .is_none_or(|some| some.iter().any(is_ordinary))
-            || opcodes
-                .as_ref()
-                .is_none_or(|some| some.contains(&Opcode::QUERY))
+        let has_ordinary_type = match &self.settings.require {
+            TsigRequirement::All => true,
+            TsigRequirement::Only(types) => types.iter().any(is_ordinary),
+        };
+        has_ordinary_type || self.settings.require_opcode.applies_to(&Opcode::QUERY)
     }
 }
 

@@ -1,4 +1,6 @@
-//! The `view` directive: conditions that select the queries for a server block.
+//! The conditions that select the queries for a server block.
+
+pub mod setup;
 
 use portolan_expression::Expression;
 use portolan_expression::ExpressionInput;

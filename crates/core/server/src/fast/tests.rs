@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::LazyLock;
 
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Class;
 use portolan_proto::Message;
 use portolan_proto::Query;
@@ -20,7 +21,6 @@ use crate::BlockHooks;
 use crate::Fallthrough;
 use crate::Families;
 use crate::Transport;
-use crate::UnknownNameAction;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
 use crate::pipeline::handle;
@@ -179,11 +179,11 @@ impl PathFixture {
         let registry = Registry::new();
         let families = Families::register(&registry).unwrap();
         let zones = [
-            ("test", UnknownNameAction::NxDomain),
-            ("other", UnknownNameAction::NoData),
-            ("refused", UnknownNameAction::Refused),
-            ("failed", UnknownNameAction::ServFail),
-            ("dropped", UnknownNameAction::Drop),
+            ("test", UnknownAction::NxDomain),
+            ("other", UnknownAction::NoData),
+            ("refused", UnknownAction::Refused),
+            ("failed", UnknownAction::ServFail),
+            ("dropped", UnknownAction::Drop),
         ];
         let zones = zones.map(|(zone, unknown)| {
             let first = LocalLayer {

@@ -13,12 +13,14 @@ use std::time::Duration;
 
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt;
+use portolan_corefile::key::Scheme;
 use socket2::Domain;
 use socket2::Protocol;
 use socket2::Socket;
 use socket2::Type;
 
 use crate::Transport;
+use crate::multisocket::SocketOptions;
 
 /// The address, port and protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -61,20 +63,6 @@ pub struct BindError {
     pub source: io::Error,
 }
 
-/// The requested options for the UDP sockets of a listener.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SocketOptions {
-    /// The number of sockets; `None` for the server's default.
-    pub count: Option<NonZeroUsize>,
-    /// The receive buffer size to request for each socket, in octets. Default 4 MiB, which holds a
-    /// few thousand small datagrams, so that a burst is queued instead of lost.
-    pub receive_buffer: usize,
-    /// The send buffer size to request for each socket, in octets; `None` for the kernel's default.
-    pub send_buffer: Option<usize>,
-    /// Whether the kernel may coalesce and segment datagrams (UDP GRO and GSO). Default on.
-    pub segmentation: bool,
-}
-
 /// The open sockets of a listener.
 #[derive(Debug)]
 pub(crate) struct ListenerSockets {
@@ -89,17 +77,6 @@ const BACKLOG: i32 = 512;
 
 /// The read timeout of a UDP worker's socket, which lets the worker wake up periodically.
 const UDP_WAKE_INTERVAL: Duration = Duration::from_millis(100);
-
-impl Default for SocketOptions {
-    fn default() -> Self {
-        Self {
-            count: None,
-            receive_buffer: 4 << 20,
-            send_buffer: None,
-            segmentation: true,
-        }
-    }
-}
 
 impl ListenScheme {
     /// Returns the scheme as written in the key of a server block.
@@ -127,6 +104,17 @@ impl ListenScheme {
             Self::Https => &["h2", "http/1.1"],
             Self::Tls => &["dot"],
             Self::Quic => &["doq"],
+        }
+    }
+}
+
+impl From<Scheme> for ListenScheme {
+    fn from(scheme: Scheme) -> Self {
+        match scheme {
+            Scheme::Dns => Self::Dns,
+            Scheme::Https => Self::Https,
+            Scheme::Tls => Self::Tls,
+            Scheme::Quic => Self::Quic,
         }
     }
 }
@@ -186,7 +174,7 @@ impl ListenAddr {
     fn open_udp(self, options: SocketOptions, shared: bool) -> Result<UdpSocket, BindError> {
         let socket = self.open(Transport::Udp, shared)?;
         // The kernel silently caps the requested size.
-        drop(socket.set_recv_buffer_size(options.receive_buffer));
+        drop(socket.set_recv_buffer_size(options.receive_buffer_or_default()));
         if let Some(octets) = options.send_buffer {
             drop(socket.set_send_buffer_size(octets));
         }
@@ -359,7 +347,7 @@ mod tests {
     fn socket_count_and_buffer_sizes_follow_the_options() {
         let options = SocketOptions {
             count: NonZeroUsize::new(3),
-            receive_buffer: 40_000,
+            receive_buffer: Some(40_000),
             send_buffer: Some(30_000),
             segmentation: true,
         };

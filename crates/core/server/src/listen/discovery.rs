@@ -23,6 +23,10 @@ use crate::ListenScheme;
 use crate::Stage;
 use crate::StageResult;
 use crate::listen::https::request::PATH;
+use crate::tls::ClientAuth;
+use crate::tls::DdrPolicy;
+use crate::tls::DdrSettings;
+use crate::tls::Tls;
 
 /// A stage that answers DDR queries (RFC 9462): names in `resolver.arpa`, and `_dns.<name>` for the
 /// names of the encrypted listeners.
@@ -45,6 +49,31 @@ pub struct DesignatedResolver {
     pub addresses: Vec<IpAddr>,
     /// Whether to advertise the listener even if clients cannot verify its certificate.
     pub always: bool,
+}
+
+impl DesignatedResolver {
+    /// Returns the description of an encrypted listener that is advertised to plain DNS clients, or
+    /// `None` if it is not advertised.
+    pub fn advertised(directive: &Tls, addr: ListenAddr, tls: &Arc<ServerTls>) -> Option<Self> {
+        let DdrSettings {
+            policy,
+            name,
+            addresses,
+        } = directive.designated.clone();
+        let is_advertised = match policy {
+            DdrPolicy::Off => false,
+            // A client that has to discover the listener has no client certificate for it.
+            DdrPolicy::Verifiable => directive.client_auth != ClientAuth::Required,
+            DdrPolicy::Always => true,
+        };
+        is_advertised.then(|| Self {
+            addr,
+            tls: Arc::clone(tls),
+            name,
+            addresses,
+            always: policy == DdrPolicy::Always,
+        })
+    }
 }
 
 impl DiscoveryStage {

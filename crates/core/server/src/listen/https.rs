@@ -5,6 +5,7 @@ mod activity;
 mod exchange;
 mod executor;
 pub(crate) mod request;
+pub mod setup;
 
 use std::convert::Infallible;
 use std::future::poll_fn;

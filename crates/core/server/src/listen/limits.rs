@@ -1,9 +1,9 @@
 //! Resource limits and timeouts for clients.
 
-use std::num::NonZeroU32;
 use std::time::Duration;
 
 use crate::Transport;
+use crate::timeouts::Timeouts;
 
 /// The limits on the queries, connections and memory that clients may use, and their timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,20 +54,6 @@ pub struct ClientLimits {
     pub finish: Duration,
 }
 
-/// A listener's overrides of the connection timeouts and its query limit. A timeout of `None` keeps
-/// the value from [`ClientLimits`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TimeoutOverrides {
-    /// Overrides [`ClientLimits::read`].
-    pub read: Option<Duration>,
-    /// Overrides [`ClientLimits::write`].
-    pub write: Option<Duration>,
-    /// Overrides [`ClientLimits::idle`].
-    pub idle: Option<Duration>,
-    /// The maximum number of queries on one connection; `None` for no limit.
-    pub queries: Option<NonZeroU32>,
-}
-
 impl Default for ClientLimits {
     fn default() -> Self {
         Self {
@@ -109,7 +95,7 @@ impl ClientLimits {
     }
 
     /// Returns these limits with a listener's timeouts applied.
-    pub(crate) fn with_overrides(self, timeouts: TimeoutOverrides, transport: Transport) -> Self {
+    pub(crate) fn with_overrides(self, timeouts: Timeouts, transport: Transport) -> Self {
         let idle = if transport.is_encrypted() {
             self.encrypted_idle
         } else {

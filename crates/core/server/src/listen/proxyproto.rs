@@ -1,37 +1,18 @@
-//! The `proxyproto` directive: takes client addresses from the PROXY protocol headers of trusted
-//! proxies.
+//! The PROXY protocol: takes client addresses from the headers of trusted proxies.
 
 mod header;
+pub mod setup;
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
+use std::sync::LazyLock;
 
 use portolan_forward::AllowedClients;
 
 use self::header::ParsedProxyHeader;
+use self::setup::ProxyPolicy;
+use self::setup::TrustedProxies;
 use crate::Families;
-
-/// The proxies whose PROXY protocol headers are trusted, and the policy for other senders.
-#[derive(Clone, Debug)]
-pub struct TrustedProxies {
-    /// The address ranges of the trusted proxies.
-    pub allowed: AllowedClients,
-    /// The policy for headers from any other sender.
-    pub others: ProxyPolicy,
-}
-
-/// The treatment of a PROXY protocol header.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProxyPolicy {
-    /// Trust the client address in the header.
-    Use,
-    /// Strip the header and treat its sender as the client.
-    Ignore,
-    /// Close the connection or drop the datagram.
-    Reject,
-    /// Do not look for a header.
-    Skip,
-}
 
 /// The result of checking the start of a connection or datagram for a PROXY protocol header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,10 +31,19 @@ pub(crate) enum ProxyCheck {
 }
 
 impl TrustedProxies {
+    /// Returns whether `sender` is a trusted proxy.
+    pub(crate) fn trusts(&self, sender: IpAddr) -> bool {
+        static PRIVATE: LazyLock<AllowedClients> = LazyLock::new(AllowedClients::default);
+        match &self.allowed {
+            Some(allowed) => allowed.contains(sender),
+            None => PRIVATE.contains(sender),
+        }
+    }
+
     /// Checks the first octets from `sender` for a PROXY protocol header. Malformed and untrusted
     /// headers are counted in the metrics.
     pub(crate) fn check(&self, sender: IpAddr, octets: &[u8], families: &Families) -> ProxyCheck {
-        let policy = if self.allowed.contains(sender) {
+        let policy = if self.trusts(sender) {
             ProxyPolicy::Use
         } else {
             self.others

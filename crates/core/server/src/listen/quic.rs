@@ -1,5 +1,6 @@
 //! DNS over QUIC (RFC 9250): the endpoint of a listener, and its connections.
 
+pub mod setup;
 mod socket;
 mod stream;
 

@@ -9,7 +9,9 @@
 mod accounts;
 mod category;
 mod cookie;
+pub mod setup;
 
+use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::LazyLock;
@@ -19,6 +21,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use ipnet::IpNet;
+use portolan_corefile::position::Located;
 use portolan_forward::AllowedClients;
 use portolan_problems::Problem;
 use portolan_problems::ProblemKind;
@@ -34,6 +37,7 @@ use self::accounts::RateAccounts;
 use self::category::ResponseCategory;
 use self::cookie::CookieSecret;
 use self::cookie::ResponseCookie;
+use self::setup::RateLimits;
 use crate::Families;
 use crate::block::ZoneRoutes;
 use crate::block::route_query;
@@ -50,34 +54,6 @@ const REPORT_SECONDS: u64 = 10;
 
 /// The cookie secret. It lasts as long as the process, so that cookies stay valid across reloads.
 static SECRET: LazyLock<CookieSecret> = LazyLock::new(|| CookieSecret::new(rand::random()));
-
-/// The response rate limits for a set of zones. Each rate is the time between two responses; `None`
-/// is unlimited.
-#[derive(Clone, Debug)]
-pub struct RateLimits {
-    /// The rate of positive responses.
-    pub responses: Option<Duration>,
-    /// The rate of NODATA responses.
-    pub nodata: Option<Duration>,
-    /// The rate of NXDOMAIN responses.
-    pub nxdomains: Option<Duration>,
-    /// The rate of referrals.
-    pub referrals: Option<Duration>,
-    /// The rate of all other responses.
-    pub errors: Option<Duration>,
-    /// The rate of queries, whatever their response.
-    pub requests: Option<Duration>,
-    /// One in this many limited responses is sent truncated. Zero drops them all.
-    pub slip_ratio: u32,
-    /// The longest time for which a client stays limited after exceeding a rate.
-    pub window: Duration,
-    /// The length of the prefix that identifies an IPv4 client.
-    pub ipv4_prefix: u8,
-    /// The length of the prefix that identifies an IPv6 client.
-    pub ipv6_prefix: u8,
-    /// Whether exceeded limits are only reported in metrics, and not enforced.
-    pub report_only: bool,
-}
 
 /// The response rate limiter of one listener, for remote UDP clients.
 #[derive(Debug)]
@@ -109,14 +85,38 @@ pub(crate) struct RateLimitTicket {
 }
 
 impl RateLimiter {
-    /// Creates a limiter for all clients but `local`. Of equal zones, the first applies.
+    /// Creates a limiter for all clients but `local`, from the zones and the `rrl` directives of
+    /// each server block of the listener. Of equal zones, the first applies.
     pub fn new(
         local: AllowedClients,
-        mut zones: Vec<(Name, Arc<RateLimits>)>,
-        default: Arc<RateLimits>,
-        table_size: usize,
+        blocks: &[(Vec<&Name>, &[Located<RateLimits>])],
         families: Families,
     ) -> Self {
+        let directives = || blocks.iter().flat_map(|(_, directives)| *directives);
+        let default = Arc::new(RateLimits::default());
+        let mut zones = Vec::new();
+        for directive in directives() {
+            let limits = Arc::new(directive.value.clone());
+            zones.extend(
+                limits
+                    .zones
+                    .iter()
+                    .map(|it| (it.clone(), Arc::clone(&limits))),
+            );
+        }
+        // A directive does not reach into the zones of another server block.
+        if !zones.is_empty() {
+            for (served, directives) in blocks {
+                let own: HashSet<&Name> = directives.iter().flat_map(|it| &it.zones).collect();
+                let others = served.iter().copied().filter(|zone| {
+                    let mut enclosing = zone.ancestors();
+                    !enclosing.any(|it| own.contains(&it))
+                });
+                zones.extend(others.map(|zone| (zone.clone(), Arc::clone(&default))));
+            }
+        }
+        let table_size = directives().map(|directive| directive.table_size).max();
+        let table_size = table_size.unwrap_or(default.table_size);
         zones.sort_by_key(|(zone, _)| std::cmp::Reverse(zone.label_count()));
         Self {
             local,

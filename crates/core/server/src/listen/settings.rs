@@ -6,15 +6,15 @@ use std::sync::Arc;
 use portolan_certificates::ServerTls;
 
 use crate::RateLimiter;
-use crate::TimeoutOverrides;
-use crate::TrustedProxies;
+use crate::proxyproto::TrustedProxies;
+use crate::timeouts::Timeouts;
 
 /// The settings of a listener that apply before a query reaches a server block. After a reload,
 /// they apply to newly opened connections.
 #[derive(Clone, Debug, Default)]
 pub struct ListenerSettings {
     /// The timeouts and the query limit of the listener's connections.
-    pub timeouts: TimeoutOverrides,
+    pub timeouts: Timeouts,
     /// The TLS configuration; `None` for plain DNS, or if a proxy terminates TLS.
     pub tls: Option<Arc<ServerTls>>,
     /// The proxies that are trusted to report client addresses.

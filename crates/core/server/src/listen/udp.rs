@@ -41,7 +41,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::ListenerRouting;
 use crate::Transport;
-use crate::TrustedProxies;
 use crate::clock::now;
 use crate::fast::FastPathContext;
 use crate::fast::FastPathResult;
@@ -59,6 +58,7 @@ use crate::pipeline::queries::PendingGaugeGuard;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::received::ServerState;
+use crate::proxyproto::TrustedProxies;
 
 /// A thread's state for receiving and answering the queries on one UDP socket.
 pub(crate) struct UdpWorker {

@@ -1,9 +1,9 @@
+use portolan_corefile::unknown_action::UnknownAction;
 use proptest::prelude::*;
 
 use super::*;
 use crate::Fallthrough;
 use crate::LocalLayer;
-use crate::UnknownNameAction;
 use crate::testing;
 use crate::testing::a;
 use crate::testing::block;
@@ -29,7 +29,7 @@ fn fixture() -> (Arc<RecordTable>, ListenerRouting) {
         ..layer(0)
     };
     let second = LocalLayer {
-        unknown: UnknownNameAction::Drop,
+        unknown: UnknownAction::Drop,
         ..layer(1)
     };
     (table, routing(block(vec![first, second])))

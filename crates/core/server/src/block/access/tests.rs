@@ -20,6 +20,8 @@ use crate::testing::name;
 use crate::testing::run_query;
 use crate::testing::shared;
 use crate::testing::table;
+use crate::tsig::Tsig;
+use crate::tsig::TsigRequirement;
 
 /// Names in two zones, which may have a server block each.
 const NAMES: [&str; 6] = ["a.one", "b.one", "c.one", "a.two", "b.two", "c.two"];
@@ -73,10 +75,13 @@ fn block_with(rules: &[TestAccessRule], families: &crate::Families) -> Arc<Runti
         .iter()
         .find(|rule| rule.action.is_none())
         .map(|rule| TsigPolicy {
-            zones: vec![name(rule.zone)],
-            types: rule.qtype.map(|qtype| vec![qtype]),
-            opcodes: Some(Vec::new()),
-            ..TsigPolicy::default()
+            keys: Arc::default(),
+            settings: Tsig {
+                require: rule.qtype.map_or(TsigRequirement::All, |qtype| {
+                    TsigRequirement::Only(vec![qtype])
+                }),
+                ..Tsig::optional(vec![name(rule.zone)])
+            },
         });
     Arc::new(RuntimeBlock::new(BlockComponents {
         query_filters: (!acl.is_empty()).then(make_filter).into_iter().collect(),

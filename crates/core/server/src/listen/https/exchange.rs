@@ -108,7 +108,7 @@ fn client(connection: &ClientConnection, headers: &HeaderMap) -> Result<SocketAd
         return Ok(sender);
     };
     let forwarded = request::forwarded_for(headers);
-    if proxies.allowed.contains(sender.ip()) {
+    if proxies.trusts(sender.ip()) {
         return Ok(forwarded?.unwrap_or(sender));
     }
     if forwarded != Ok(None) {

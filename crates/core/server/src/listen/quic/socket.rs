@@ -25,9 +25,9 @@ use quinn::UdpPoller;
 use quinn::udp::RecvMeta;
 use quinn::udp::Transmit;
 
-use crate::TrustedProxies;
 use crate::listen::connection::ListenerContext;
 use crate::listen::proxyproto::ProxyCheck;
+use crate::proxyproto::TrustedProxies;
 
 /// A QUIC listener's UDP socket. It strips PROXY protocol headers and remembers the client
 /// addresses in them.

@@ -11,7 +11,7 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
 
-use super::RateLimits;
+use super::setup::RateLimits;
 
 /// The kinds of response that each have their own rate limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -48,10 +48,10 @@ impl ResponseCategory {
     pub(super) fn rate(self, limits: &RateLimits) -> Option<Duration> {
         match self {
             Self::Answer => limits.responses,
-            Self::NoData => limits.nodata,
-            Self::NxDomain => limits.nxdomains,
-            Self::Referral => limits.referrals,
-            Self::Error => limits.errors,
+            Self::NoData => limits.nodata.unwrap_or(limits.responses),
+            Self::NxDomain => limits.nxdomains.unwrap_or(limits.responses),
+            Self::Referral => limits.referrals.unwrap_or(limits.responses),
+            Self::Error => limits.errors.unwrap_or(limits.responses),
         }
     }
 

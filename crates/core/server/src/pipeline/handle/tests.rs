@@ -4,6 +4,7 @@ mod zones;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Class;
 use portolan_proto::Flags;
 use portolan_proto::Message;
@@ -23,7 +24,6 @@ use crate::QueryLog;
 use crate::RuntimeBlock;
 use crate::StartupProgress;
 use crate::Transport;
-use crate::UnknownNameAction;
 use crate::WhoamiStage;
 use crate::testing::RecordingErrorLog;
 use crate::testing::a;
@@ -169,28 +169,22 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
     let unknown = "99.2.0.192.in-addr.arpa";
     for (action, has_fallthrough, qname, rcode, error) in [
         (
-            UnknownNameAction::NxDomain,
+            UnknownAction::NxDomain,
             false,
             reverse,
             Rcode::NOERROR,
             false,
         ),
         (
-            UnknownNameAction::NxDomain,
+            UnknownAction::NxDomain,
             false,
             unknown,
             Rcode::NXDOMAIN,
             false,
         ),
+        (UnknownAction::NoData, false, unknown, Rcode::NOERROR, false),
         (
-            UnknownNameAction::NoData,
-            false,
-            unknown,
-            Rcode::NOERROR,
-            false,
-        ),
-        (
-            UnknownNameAction::Refused,
+            UnknownAction::Refused,
             false,
             unknown,
             Rcode::REFUSED,
@@ -198,21 +192,21 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
         ),
         // RFC 8020 section 2: there are names below it.
         (
-            UnknownNameAction::NxDomain,
+            UnknownAction::NxDomain,
             false,
             "192.in-addr.arpa",
             Rcode::NOERROR,
             false,
         ),
         (
-            UnknownNameAction::ServFail,
+            UnknownAction::ServFail,
             false,
             unknown,
             Rcode::SERVFAIL,
             true,
         ),
         (
-            UnknownNameAction::NxDomain,
+            UnknownAction::NxDomain,
             true,
             unknown,
             Rcode::SERVFAIL,
@@ -403,29 +397,29 @@ fn an_unknown_name_is_treated_as_configured() {
     let shared = shared(table(&[(0, "a.b.test", a(1))]));
     let log = Arc::new(RecordingQueryLog::default());
     for (action, qname, expected) in [
-        (UnknownNameAction::Drop, "x.test", None),
+        (UnknownAction::Drop, "x.test", None),
         (
-            UnknownNameAction::NxDomain,
+            UnknownAction::NxDomain,
             "x.test",
             Some((Rcode::NXDOMAIN, true)),
         ),
         (
-            UnknownNameAction::NxDomain,
+            UnknownAction::NxDomain,
             "b.test",
             Some((Rcode::NOERROR, true)),
         ),
         (
-            UnknownNameAction::NoData,
+            UnknownAction::NoData,
             "x.test",
             Some((Rcode::NOERROR, true)),
         ),
         (
-            UnknownNameAction::Refused,
+            UnknownAction::Refused,
             "x.test",
             Some((Rcode::REFUSED, false)),
         ),
         (
-            UnknownNameAction::ServFail,
+            UnknownAction::ServFail,
             "x.test",
             Some((Rcode::SERVFAIL, false)),
         ),

@@ -1,5 +1,6 @@
 //! Answers from the record table.
 
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::DecodedReply;
 use portolan_proto::Flags;
 use portolan_proto::Query;
@@ -9,7 +10,6 @@ use portolan_proto::RrsetRef;
 
 use super::StageRunner;
 use crate::Stage;
-use crate::UnknownNameAction;
 use crate::local;
 use crate::local::ChainEnd;
 use crate::local::LocalLayer;
@@ -158,13 +158,13 @@ impl StageRunner<'_> {
     ) -> QueryOutcome {
         let rcode = match (layer.negative_rcode(exists), layer.unknown) {
             (Some(rcode), _) => rcode,
-            (None, UnknownNameAction::Drop) => {
+            (None, UnknownAction::Drop) => {
                 return QueryOutcome {
                     rcode: None,
                     ..QueryOutcome::answered(layer.plugin, Rcode::NOERROR)
                 };
             }
-            (None, UnknownNameAction::ServFail) => {
+            (None, UnknownAction::ServFail) => {
                 let outcome = self.empty(out, layer.plugin, Rcode::SERVFAIL);
                 return outcome.with_error(
                     "the name is unknown, and there is no next directive to handle it",

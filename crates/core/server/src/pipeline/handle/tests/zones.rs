@@ -65,7 +65,7 @@ fn summarize(message: &Message) -> String {
     summary
 }
 
-fn layer_of(id: u16, is_hosts: bool, unknown: UnknownNameAction) -> LocalLayer {
+fn layer_of(id: u16, is_hosts: bool, unknown: UnknownAction) -> LocalLayer {
     LocalLayer {
         is_hosts,
         unknown,
@@ -89,8 +89,8 @@ fn a_zone_answers_its_names_and_follows_cnames_to_others() {
     let routing = routing(BlockComponents {
         zones: zones(&[("a.test", text), ("b.test", text)], &["b.test"]),
         ..block(vec![
-            layer_of(0, true, UnknownNameAction::ServFail),
-            layer_of(1, false, UnknownNameAction::Drop),
+            layer_of(0, true, UnknownAction::ServFail),
+            layer_of(1, false, UnknownAction::Drop),
         ])
     });
     for (qname, qtype, expected) in [

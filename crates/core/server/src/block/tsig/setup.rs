@@ -1,0 +1,180 @@
+//! The `tsig` directive: TSIG keys, and the queries that must be signed with one.
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::mnemonic;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::zone::list;
+use portolan_proto::Name;
+use portolan_proto::Opcode;
+use portolan_proto::Rtype;
+use portolan_tsig::TsigAlgorithm;
+use portolan_tsig::TsigKey;
+use portolan_tsig::key_file;
+use portolan_tsig::key_file::decode_secret;
+use portolan_tsig::key_file::parse_key_name;
+
+/// The syntax of the directive.
+pub const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")
+    .arguments(&[ArgumentForm::words("zones")])
+    .properties(&[
+        PropertyForm::tables(
+            "secret NAME SECRET [ALGORITHM]",
+            &[
+                ArgumentForm::word("name"),
+                ArgumentForm::word("secret"),
+                ArgumentForm::word("algorithm"),
+            ],
+        ),
+        PropertyForm::word("secrets FILE"),
+        PropertyForm::words("require TYPE..."),
+        PropertyForm::words("require_opcode OPCODE..."),
+    ]);
+
+/// The settings of the `tsig` directive: keys and signature requirements.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tsig {
+    /// The zones in which queries are checked. Defaults to the server block's zones.
+    pub zones: Vec<Name>,
+    /// The keys, which are available to every server block.
+    pub keys: Vec<Located<TsigKey>>,
+    /// The query types that must be signed. None by default.
+    pub require: TsigRequirement<Rtype>,
+    /// The opcodes of messages that must be signed. None by default.
+    pub require_opcode: TsigRequirement<Opcode>,
+}
+
+/// The set of query types or opcodes that require a TSIG signature.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TsigRequirement<T> {
+    /// Every message must be signed.
+    All,
+    /// Only messages with one of these values must be signed.
+    Only(Vec<T>),
+}
+
+impl Tsig {
+    /// Creates settings that verify signed messages within `zones`, but require no signatures.
+    pub fn optional(zones: Vec<Name>) -> Self {
+        Self {
+            zones,
+            keys: Vec::new(),
+            require: TsigRequirement::Only(Vec::new()),
+            require_opcode: TsigRequirement::Only(Vec::new()),
+        }
+    }
+}
+
+impl<T: PartialEq> TsigRequirement<T> {
+    /// Returns whether a message with this type or opcode must be signed.
+    pub fn applies_to(&self, value: &T) -> bool {
+        match self {
+            Self::All => true,
+            Self::Only(some) => some.contains(value),
+        }
+    }
+}
+
+/// Describes the directive's effect on queries in one line.
+pub fn note(tsig: &Tsig) -> String {
+    let what = match (&tsig.require, &tsig.require_opcode) {
+        (TsigRequirement::Only(types), TsigRequirement::Only(opcodes))
+            if types.is_empty() && opcodes.is_empty() =>
+        {
+            "verifies TSIG-signed messages"
+        }
+        (TsigRequirement::All, _) => "refuses messages without a TSIG signature",
+        _ => "requires a TSIG signature for some query types or opcodes",
+    };
+    format!("{what}, within {}", list(&tsig.zones))
+}
+
+/// Parses the `tsig` directive of a server block.
+pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Option<Located<Tsig>> {
+    let directive = scope.once(written)?;
+    let words = &mut ArgumentCursor::arguments(scope.plugin, directive);
+    let tokens = words.rest();
+    let zones = scope.zones_or_own(words, tokens);
+    let mut tsig = Tsig::optional(scope.sink.ok_or_record(zones).unwrap_or_default());
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "secret" => tsig.keys.push(read_secret(words)?),
+            "secrets" => {
+                let file = words.expect()?;
+                words.end()?;
+                let keys = key_file::read(&scope.path(&file.text));
+                let keys = keys.map_err(|error| words.error_at(file, error))?;
+                let keys = keys.into_iter();
+                let keys = keys.map(|key| Located::new(key, &file.position));
+                tsig.keys.extend(keys);
+            }
+            "require" => {
+                tsig.require = read_required(words, |text| {
+                    mnemonic::record_type(text).ok_or_else(|| format!("invalid RR type {text}"))
+                })?;
+            }
+            "require_opcode" => {
+                tsig.require_opcode = read_required(words, |text| {
+                    text.parse().map_err(|_| {
+                        format!(
+                            "invalid opcode {text} (valid: QUERY, IQUERY, STATUS, NOTIFY, UPDATE)"
+                        )
+                    })
+                })?;
+            }
+            _ => return Err(words.unknown_property()),
+        }
+        Ok(())
+    });
+    Some(Located::new(tsig, &directive.name.position))
+}
+
+/// Parses `NAME SECRET [ALGORITHM]`. Errors never quote a token that could be the secret.
+fn read_secret(words: &mut ArgumentCursor<'_>) -> Result<Located<TsigKey>, ConfigError> {
+    let property = words.current();
+    let (name, secret, algorithm) = match words.rest() {
+        [name, secret] => (name, secret, None),
+        [name, secret, algorithm] => (name, secret, Some(algorithm)),
+        _ => {
+            let message = "write 'secret NAME SECRET [ALGORITHM]'";
+            return Err(words.error_at(property, message));
+        }
+    };
+    let algorithm = algorithm.map(|token| {
+        let parsed = token.text.parse::<TsigAlgorithm>();
+        parsed.map_err(|error| words.error_at(token, format!("the algorithm is {error}")))
+    });
+    let algorithm = algorithm.transpose()?.unwrap_or_default();
+    let key = parse_key_name(&name.text).zip(decode_secret(&secret.text));
+    let Some((name, octets)) = key else {
+        let message = "the key name is not a valid domain name, or its secret is not valid \
+                       base64: write 'secret NAME SECRET' as tsig-keygen prints them";
+        return Err(words.error_at(name, message));
+    };
+    Ok(Located::new(
+        TsigKey::new(name, algorithm, &octets),
+        &property.position,
+    ))
+}
+
+/// Parses `all`, `none` or a list of values.
+fn read_required<T>(
+    words: &mut ArgumentCursor<'_>,
+    parse: impl Fn(&str) -> Result<T, String>,
+) -> Result<TsigRequirement<T>, ConfigError> {
+    let tokens = words.expect_rest()?;
+    match tokens {
+        [first, ..] if first.text == "all" => return Ok(TsigRequirement::All),
+        [only] if only.text == "none" => return Ok(TsigRequirement::Only(Vec::new())),
+        _ => {}
+    }
+    let parsed = tokens
+        .iter()
+        .map(|token| parse(&token.text).map_err(|message| words.error_at(token, message)));
+    Ok(TsigRequirement::Only(parsed.collect::<Result<_, _>>()?))
+}

@@ -1,0 +1,147 @@
+//! The `bind` directive: the addresses that a server block listens on.
+
+mod resolve;
+
+use std::fmt;
+use std::net::IpAddr;
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::token::Token;
+use portolan_corefile::words::ArgumentCursor;
+
+pub use self::resolve::ResolveError;
+pub use self::resolve::interface_index;
+pub use self::resolve::interfaces;
+pub use self::resolve::is_link_local;
+pub use self::resolve::listeners;
+pub use self::resolve::listeners_among;
+
+/// The syntax of the directive.
+pub const FORM: DirectiveForm = DirectiveForm::new("bind ADDRESS|INTERFACE...")
+    .shaped(TomlShape::Arguments)
+    .arguments(&[ArgumentForm::words("bind")])
+    .properties(&[PropertyForm::words("except ADDRESS|INTERFACE...")]);
+
+/// One `bind` directive of a server block. The addresses of several are combined.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bind {
+    /// The addresses and interfaces to listen on. Never empty.
+    pub addresses: Vec<BindTarget>,
+    /// The addresses and interfaces to exclude from `addresses`.
+    pub except: Vec<BindTarget>,
+}
+
+/// An argument of `bind`: an IP address, or an interface whose addresses are used.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum BindTarget {
+    /// An address; a link-local one may name its interface.
+    Address {
+        /// The IP address.
+        address: IpAddr,
+        /// The interface after `%`, for a link-local address.
+        scope: Option<String>,
+    },
+    /// An interface name. Its existence is checked only when the listener is opened.
+    Interface(String),
+}
+
+impl fmt::Display for BindTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Address {
+                address,
+                scope: None,
+            } => write!(f, "{address}"),
+            Self::Address {
+                address,
+                scope: Some(scope),
+            } => write!(f, "{address}%{scope}"),
+            Self::Interface(name) => f.write_str(name),
+        }
+    }
+}
+
+/// Parses the `bind` directives of a server block.
+pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<Located<Bind>> {
+    written
+        .iter()
+        .map(|directive| {
+            let mut words = ArgumentCursor::arguments(scope.plugin, directive);
+            let addresses = targets(&mut words);
+            let addresses = scope.sink.ok_or_record(addresses).unwrap_or_default();
+            let mut bind = Bind {
+                addresses,
+                except: Vec::new(),
+            };
+            scope.properties(directive, |words, _| match words.current().text.as_str() {
+                "except" => {
+                    bind.except.extend(targets(words)?);
+                    Ok(())
+                }
+                _ => Err(words.unknown_property()),
+            });
+            Located::new(bind, &directive.name.position)
+        })
+        .collect()
+}
+
+/// Parses the remaining words as bind targets. At least one is required.
+fn targets(words: &mut ArgumentCursor<'_>) -> Result<Vec<BindTarget>, ConfigError> {
+    words
+        .expect_rest()?
+        .iter()
+        .map(|token| target(words, token))
+        .collect()
+}
+
+/// Parses a word as an address or an interface name.
+fn target(words: &ArgumentCursor<'_>, token: &Token) -> Result<BindTarget, ConfigError> {
+    let text = token.text.as_str();
+    let (address, scope) = match text.split_once('%') {
+        Some((address, scope)) => (address, Some(scope.to_owned())),
+        None => (text, None),
+    };
+    if let Ok(address) = address.parse() {
+        return Ok(BindTarget::Address { address, scope });
+    }
+    if !is_interface_name(text) {
+        let mut message = format!("not a valid IP address or interface name: {text:?}");
+        if let Some((host, port)) = with_port(text) {
+            message.push_str(&format!(
+                " (write {host}: the port goes after the zone of the server block, as in \
+                 '.:{port}')"
+            ));
+        }
+        return Err(words.error_at(token, message));
+    }
+    Ok(BindTarget::Interface(text.to_owned()))
+}
+
+/// Splits a text into an address and a port, if it contains both.
+fn with_port(text: &str) -> Option<(IpAddr, &str)> {
+    let (host, port) = text.rsplit_once([':', '@', '#'])?;
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    port.parse::<u16>().ok()?;
+    Some((host.parse().ok()?, port))
+}
+
+/// Returns whether `text` is a valid Linux interface name.
+fn is_interface_name(text: &str) -> bool {
+    // A name that begins with a digit and has dots is a mistyped address
+    // rather than an interface.
+    let mistyped = text.starts_with(|c: char| c.is_ascii_digit()) && text.contains('.');
+    (1..=MAX_INTERFACE_NAME).contains(&text.len())
+        && !mistyped
+        && !text.contains(['/', ':', ','])
+        && !text.contains(char::is_whitespace)
+}
+
+/// The maximum length of an interface name: `IFNAMSIZ` without the terminating NUL.
+const MAX_INTERFACE_NAME: usize = 15;

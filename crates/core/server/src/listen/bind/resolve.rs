@@ -1,0 +1,214 @@
+//! Resolves the addresses and interfaces of `bind` directives to listen addresses.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use nix::ifaddrs::InterfaceAddress;
+use nix::ifaddrs::getifaddrs;
+use nix::net::if_::if_nametoindex;
+use nix::sys::socket::SockaddrStorage;
+use portolan_corefile::key::Scheme;
+use portolan_corefile::location::ConfigLocation;
+use portolan_corefile::position::Located;
+use portolan_forward::HostInterfaceAddress;
+
+use super::Bind;
+use super::BindTarget;
+use crate::ListenAddr;
+use crate::ListenScheme;
+
+/// An error resolving `bind` directives to listen addresses.
+#[derive(Debug, thiserror::Error)]
+pub enum ResolveError {
+    /// The kernel did not list the host's interfaces.
+    #[error("cannot list the interfaces of this host")]
+    Interfaces(#[source] nix::Error),
+    /// `except` removes every address of the directives, of which the first is at this location.
+    #[error("{0}: no address is left to listen on")]
+    NoAddressLeft(ConfigLocation),
+}
+
+/// Returns the [listeners](listeners_among) for the addresses that the host has now.
+pub fn listeners(
+    bind: &[Located<Bind>],
+    scheme: Scheme,
+    port: u16,
+) -> Result<BTreeMap<ListenAddr, Option<ConfigLocation>>, ResolveError> {
+    let interfaces = if bind.is_empty() {
+        Vec::new()
+    } else {
+        interfaces()?
+    };
+    listeners_among(bind, scheme, port, &interfaces)
+}
+
+/// Returns the listen addresses of a server block on `port`, each with the location of the first
+/// `bind` that names it. Without `bind`, that is the wildcard address. The result is empty while
+/// the named interfaces have no addresses, and an error if `except` removes them all.
+pub fn listeners_among(
+    bind: &[Located<Bind>],
+    scheme: Scheme,
+    port: u16,
+    interfaces: &[HostInterfaceAddress],
+) -> Result<BTreeMap<ListenAddr, Option<ConfigLocation>>, ResolveError> {
+    let scheme = ListenScheme::from(scheme);
+    if bind.is_empty() {
+        let all = ListenAddr {
+            ip: None,
+            scope: 0,
+            port,
+            scheme,
+        };
+        return Ok(BTreeMap::from([(all, None)]));
+    }
+    let mut found = BTreeMap::new();
+    let resolve = |targets: &[BindTarget]| -> Vec<ListenAddr> {
+        targets
+            .iter()
+            .flat_map(|target| resolve(target, interfaces, scheme, port))
+            .collect()
+    };
+    let mut is_complete = true;
+    for directive in bind {
+        let is_resolved = |target| !resolve(std::slice::from_ref(target)).is_empty();
+        is_complete &= directive.addresses.iter().all(is_resolved);
+        for address in resolve(&directive.addresses) {
+            let first = || Some(bind_location(directive));
+            found.entry(address).or_insert_with(first);
+        }
+    }
+    for directive in bind {
+        for address in resolve(&directive.except) {
+            found.remove(&address);
+        }
+    }
+    match bind.first() {
+        Some(first) if found.is_empty() && is_complete => {
+            Err(ResolveError::NoAddressLeft(bind_location(first)))
+        }
+        _ => Ok(found),
+    }
+}
+
+fn bind_location(directive: &Located<Bind>) -> ConfigLocation {
+    ConfigLocation::directive("bind", directive)
+}
+
+/// Returns the listen addresses for one argument of `bind`.
+fn resolve(
+    target: &BindTarget,
+    interfaces: &[HostInterfaceAddress],
+    scheme: ListenScheme,
+    port: u16,
+) -> Vec<ListenAddr> {
+    let listen = |ip: IpAddr, scope: u32| ListenAddr {
+        ip: Some(ip),
+        scope,
+        port,
+        scheme,
+    };
+    match target {
+        BindTarget::Address {
+            address,
+            scope: None,
+        } => vec![listen(*address, 0)],
+        BindTarget::Address {
+            address,
+            scope: Some(name),
+        } => Vec::from_iter(interface_index(name).map(|index| listen(*address, index))),
+        BindTarget::Interface(name) => interfaces
+            .iter()
+            .filter(|own| own.interface == *name)
+            .map(|own| {
+                let scope = is_link_local(own.address).then(|| interface_index(name));
+                listen(own.address, scope.flatten().unwrap_or(0))
+            })
+            .collect(),
+    }
+}
+
+/// Returns the index of an interface that is given by name or by number, if it exists.
+pub fn interface_index(name: &str) -> Option<u32> {
+    if_nametoindex(name).ok().or_else(|| name.parse().ok())
+}
+
+/// Returns every address of every network interface.
+pub fn interfaces() -> Result<Vec<HostInterfaceAddress>, ResolveError> {
+    let all = getifaddrs().map_err(ResolveError::Interfaces)?;
+    let own = |interface: InterfaceAddress| {
+        let address = ip(&interface.address?)?;
+        let prefix = match interface.netmask.as_ref().and_then(ip) {
+            Some(IpAddr::V4(mask)) => mask.to_bits().count_ones(),
+            Some(IpAddr::V6(mask)) => mask.to_bits().count_ones(),
+            None => u32::from(u8::MAX),
+        };
+        let longest = if address.is_ipv4() { 32 } else { 128 };
+        Some(HostInterfaceAddress {
+            interface: interface.interface_name,
+            address,
+            prefix: u8::try_from(prefix).map_or(longest, |prefix| prefix.min(longest)),
+        })
+    };
+    Ok(all.filter_map(own).collect())
+}
+
+/// Returns the IP address in a socket address, or `None` for other address families.
+fn ip(address: &SockaddrStorage) -> Option<IpAddr> {
+    let v4 = address.as_sockaddr_in().map(|v4| IpAddr::from(v4.ip()));
+    let v6 = address.as_sockaddr_in6().map(|v6| IpAddr::from(v6.ip()));
+    v4.or(v6)
+}
+
+/// Returns whether `ip` is an IPv6 link-local address.
+pub fn is_link_local(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V6(v6) if v6.is_unicast_link_local())
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_corefile::position::SourcePosition;
+
+    use super::*;
+
+    #[test]
+    fn without_bind_every_address_is_served() {
+        let all = listeners(&[], Scheme::Dns, 54).unwrap();
+        assert_eq!(
+            all.keys().map(ToString::to_string).collect::<Vec<_>>(),
+            [":54"]
+        );
+    }
+
+    #[test]
+    fn an_interface_resolves_to_its_addresses() {
+        let all = listeners(&[bind("lo", &[])], Scheme::Dns, 54).unwrap();
+        assert!(
+            all.keys()
+                .any(|a| a.ip == Some("127.0.0.1".parse().unwrap())),
+            "{all:?}"
+        );
+    }
+
+    #[test]
+    fn excluding_all_addresses_is_an_error_that_names_the_bind() {
+        let error = listeners(&[bind("lo", &["lo"])], Scheme::Dns, 54).unwrap_err();
+        let expected = "plugin/bind: Corefile:1:1: no address is left to listen on";
+        assert_eq!(format!("{error:#}"), expected);
+    }
+
+    #[test]
+    fn an_interface_that_is_missing_has_no_listeners() {
+        let all = listeners(&[bind("eth99", &[])], Scheme::Dns, 54).unwrap();
+        assert!(all.is_empty(), "{all:?}");
+    }
+
+    /// Returns a `bind` directive for one interface, with the interfaces in `except` excluded.
+    fn bind(name: &str, except: &[&str]) -> Located<Bind> {
+        let interface = |name: &&str| BindTarget::Interface((*name).to_owned());
+        let bind = Bind {
+            addresses: vec![interface(&name)],
+            except: except.iter().map(interface).collect(),
+        };
+        Located::new(bind, &SourcePosition::start_of("Corefile"))
+    }
+}

@@ -1,0 +1,47 @@
+//! The `https` directive: limits for DNS over HTTPS.
+
+use std::num::NonZeroU32;
+
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+
+/// The syntax of the directive.
+pub const FORM: DirectiveForm =
+    DirectiveForm::new("https").properties(&[PropertyForm::word("max_connections NUMBER")]);
+
+/// The limits of a DNS over HTTPS listener. If several blocks share an address, the first one with
+/// the directive sets them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HttpsLimits {
+    /// The maximum number of connections, or `None` for only the server-wide limit. Default 200.
+    pub max_connections: Option<NonZeroU32>,
+}
+
+/// Parses the `https` directive of a server block.
+pub fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<HttpsLimits>> {
+    let directive = scope.once(written)?;
+    scope.warn_of_arguments(directive);
+    let mut https = HttpsLimits::default();
+    scope.properties(directive, |words, _| {
+        if words.current().text != "max_connections" {
+            return Err(words.unknown_property());
+        }
+        https.max_connections = NonZeroU32::new(words.count("max_connections")?);
+        words.end()
+    });
+    Some(Located::new(https, &directive.name.position))
+}
+
+impl Default for HttpsLimits {
+    fn default() -> Self {
+        Self {
+            max_connections: NonZeroU32::new(200),
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The `multisocket` directive: the number and options of an address's UDP sockets.
+
+use std::num::NonZeroUsize;
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+
+/// The syntax of the directive.
+pub const FORM: DirectiveForm = DirectiveForm::new("multisocket [SOCKETS]")
+    .arguments(&[ArgumentForm::word("sockets")])
+    .properties(&[
+        PropertyForm::word("receive_buffer OCTETS"),
+        PropertyForm::word("send_buffer OCTETS"),
+        PropertyForm::switch("segmentation on|off"),
+    ]);
+
+/// The UDP socket settings for the addresses of a block. If several blocks share an address, the
+/// first one with the directive sets them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SocketOptions {
+    /// The number of sockets, each with its own reader thread: 1 to 1,024. Defaults to one per
+    /// available core.
+    pub count: Option<NonZeroUsize>,
+    /// The receive buffer size to request for each socket, in octets. Default 4 MiB.
+    pub receive_buffer: Option<usize>,
+    /// The send buffer size to request for each socket, in octets. Defaults to the kernel's.
+    pub send_buffer: Option<usize>,
+    /// Whether the kernel may coalesce received datagrams and segment sent ones (UDP GRO and GSO).
+    /// Default on.
+    pub segmentation: bool,
+}
+
+impl SocketOptions {
+    /// Returns the receive buffer size to request, in octets.
+    pub(crate) fn receive_buffer_or_default(self) -> usize {
+        self.receive_buffer.unwrap_or(DEFAULT_RECEIVE_BUFFER)
+    }
+
+    /// Returns whether sockets opened with `other` are the same as with these options.
+    pub(crate) fn has_same_effect(self, other: Self) -> bool {
+        let effective = |options: Self| Self {
+            receive_buffer: Some(options.receive_buffer_or_default()),
+            ..options
+        };
+        effective(self) == effective(other)
+    }
+}
+
+impl Default for SocketOptions {
+    fn default() -> Self {
+        Self {
+            count: None,
+            receive_buffer: None,
+            send_buffer: None,
+            segmentation: true,
+        }
+    }
+}
+
+/// Parses the `multisocket` directive of a server block.
+pub fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<SocketOptions>> {
+    let directive = scope.once(written)?;
+    let sockets = sockets(&mut ArgumentCursor::arguments(scope.plugin, directive));
+    let mut multisocket = SocketOptions {
+        count: scope.sink.ok_or_record(sockets).flatten(),
+        ..SocketOptions::default()
+    };
+    scope.properties(directive, |words, _| {
+        match words.current().text.as_str() {
+            "receive_buffer" => multisocket.receive_buffer = Some(octets(words)?),
+            "send_buffer" => multisocket.send_buffer = Some(octets(words)?),
+            "segmentation" => multisocket.segmentation = switch(words)?,
+            _ => return Err(words.unknown_property()),
+        }
+        words.end()
+    });
+    Some(Located::new(multisocket, &directive.name.position))
+}
+
+/// Parses `[SOCKETS]`.
+fn sockets(words: &mut ArgumentCursor<'_>) -> Result<Option<NonZeroUsize>, ConfigError> {
+    let Some(token) = words.take() else {
+        return Ok(None);
+    };
+    let number = words.integer_of(token)?;
+    let sockets = usize::try_from(number)
+        .ok()
+        .filter(|sockets| (1..=MAX_SOCKETS).contains(sockets));
+    let Some(sockets) = sockets else {
+        let message = format!("number of sockets must be 1 to {MAX_SOCKETS}: {number}");
+        return Err(words.error(message));
+    };
+    words.end()?;
+    Ok(NonZeroUsize::new(sockets))
+}
+
+/// Parses a buffer size in octets.
+fn octets(words: &mut ArgumentCursor<'_>) -> Result<usize, ConfigError> {
+    let property = words.current().text.clone();
+    let token = words.expect()?;
+    let number = words.integer_of(token)?;
+    usize::try_from(number)
+        .ok()
+        .filter(|octets| (MIN_BUFFER..=MAX_BUFFER).contains(octets))
+        .ok_or_else(|| {
+            words.error(format!(
+                "{property} must be {MIN_BUFFER} to {MAX_BUFFER} bytes: {number}"
+            ))
+        })
+}
+
+/// Parses `on` or `off`.
+fn switch(words: &mut ArgumentCursor<'_>) -> Result<bool, ConfigError> {
+    let token = words.expect()?;
+    match token.text.as_str() {
+        "on" => Ok(true),
+        "off" => Ok(false),
+        other => Err(words.error(format!("segmentation is 'on' or 'off', not '{other}'"))),
+    }
+}
+
+/// The maximum number of sockets per address, as in CoreDNS.
+const MAX_SOCKETS: usize = 1024;
+
+/// Room for a few thousand small datagrams, so that a burst is queued instead of lost.
+const DEFAULT_RECEIVE_BUFFER: usize = 4 << 20;
+
+/// The minimum buffer size in octets, which holds a few datagrams.
+const MIN_BUFFER: usize = 4096;
+
+/// The maximum buffer size in octets, which exceeds any realistic kernel limit.
+const MAX_BUFFER: usize = 1 << 30;

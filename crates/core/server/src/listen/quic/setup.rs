@@ -1,0 +1,52 @@
+//! The `quic` directive: limits for DNS over QUIC.
+
+use std::num::NonZeroU32;
+
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::PropertyForm;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+
+/// The syntax of the directive.
+pub const FORM: DirectiveForm = DirectiveForm::new("quic").properties(&[
+    PropertyForm::word("max_streams NUMBER"),
+    PropertyForm::word("worker_pool_size NUMBER"),
+]);
+
+/// The limits of a DNS-over-QUIC listener. If several server blocks share an address, the first one
+/// with `quic` applies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct QuicLimits {
+    /// The maximum number of concurrent queries per connection, at most 4,096. `None` uses the
+    /// server's default.
+    pub max_streams: Option<NonZeroU32>,
+}
+
+/// Parses the `quic` directive of a server block.
+pub fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Option<Located<QuicLimits>> {
+    let directive = scope.once(written)?;
+    scope.warn_of_arguments(directive);
+    let mut quic = QuicLimits::default();
+    scope.properties(directive, |words, scope| {
+        match words.current().text.as_str() {
+            "max_streams" => {
+                let streams = words.count("max_streams")?;
+                let streams = scope.clamp(words.current(), streams, 0..=MAX_STREAMS);
+                quic.max_streams = NonZeroU32::new(streams);
+            }
+            // There is no pool: each stream is a task.
+            "worker_pool_size" => _ = words.count::<u32>("worker_pool_size")?,
+            _ => return Err(words.unknown_property()),
+        }
+        words.end()
+    });
+    Some(Located::new(quic, &directive.name.position))
+}
+
+/// The upper limit for `max_streams`, because every connection allocates memory for all of its
+/// streams.
+const MAX_STREAMS: u32 = 4096;
