@@ -7,12 +7,14 @@ use std::sync::Mutex;
 
 use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Class;
+use portolan_proto::DecodedReply;
 use portolan_proto::Message;
 use portolan_proto::Name;
 use portolan_proto::Query;
 use portolan_proto::Rcode;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
+use portolan_proto::Section;
 use portolan_table::LayerId;
 use portolan_table::LayerOptions;
 use portolan_table::RecordRow;
@@ -23,12 +25,16 @@ use portolan_table::TableBuilder;
 use prometheus::Registry;
 
 use crate::BlockComponents;
+use crate::DnsRequest;
 use crate::ErrorLog;
 use crate::Fallthrough;
 use crate::Families;
 use crate::ListenerRouting;
 use crate::LocalLayer;
+use crate::ResponseFilter;
 use crate::RuntimeBlock;
+use crate::Stage;
+use crate::StageResult;
 use crate::Transport;
 use crate::clock::now;
 use crate::local::rotation::RotationCounters;
@@ -206,5 +212,44 @@ impl ErrorLog for RecordingErrorLog {
             "{} {}: {rcode}: {reason}",
             query.qname, query.qtype
         ));
+    }
+}
+
+/// A stage that answers the queries that its function selects with NOERROR and no records.
+#[derive(Debug)]
+pub(crate) struct EmptyAnswerStage(pub(crate) fn(&Query<'_>) -> bool);
+
+impl Stage for EmptyAnswerStage {
+    fn plugin(&self) -> &'static str {
+        "empty"
+    }
+
+    fn allows_fast_path(&self) -> bool {
+        true
+    }
+
+    fn serves_chaos_class(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+        if self.0(request.query) {
+            StageResult::Reply(DecodedReply::default(), None)
+        } else {
+            StageResult::Next
+        }
+    }
+}
+
+/// A response filter that keeps only the answer section of a positive response.
+#[derive(Debug)]
+pub(crate) struct AnswersOnlyFilter;
+
+impl ResponseFilter for AnswersOnlyFilter {
+    fn finish(&self, _: &DnsRequest<'_>, response: &mut Message) {
+        let has_answer = response.records().any(|it| it.section == Section::Answer);
+        if has_answer {
+            response.keep_answers();
+        }
     }
 }

@@ -9,15 +9,13 @@ use proptest::prelude::*;
 use super::*;
 use crate::BlockComponents;
 use crate::Fallthrough;
-use crate::LoadBalanceFilter;
 use crate::LocalLayer;
-use crate::MinimalAnyStage;
 use crate::QueryEvent;
 use crate::QueryLog;
-use crate::ResponseFilter;
 use crate::Stage;
 use crate::StageResult;
-use crate::WhoamiStage;
+use crate::testing::AnswersOnlyFilter;
+use crate::testing::EmptyAnswerStage;
 use crate::testing::a;
 use crate::testing::answer;
 use crate::testing::block;
@@ -251,7 +249,7 @@ pub(crate) enum TestComponent {
     QueryFilter,
     /// An early stage that answers for `one.test`.
     EarlyStage,
-    /// The `any` stage, which ignores simple queries.
+    /// An early stage for type ANY, which ignores simple queries.
     Any,
     /// A late stage that answers everything.
     LateStage,
@@ -286,11 +284,14 @@ pub(crate) fn with_components(
             TestComponent::EarlyStage => block
                 .early_stages
                 .push(Arc::new(SingleRecordStage(name("one.test"), a(9)))),
-            TestComponent::Any => block.early_stages.push(Arc::new(MinimalAnyStage)),
-            TestComponent::LateStage => block.late_stages.push(Arc::new(WhoamiStage)),
+            TestComponent::Any => block.early_stages.push(Arc::new(EmptyAnswerStage(|query| {
+                query.qtype == Rtype::ANY
+            }))),
+            TestComponent::LateStage => {
+                block.late_stages.push(Arc::new(EmptyAnswerStage(|_| true)))
+            }
             TestComponent::ResponseFilter => {
-                let order: Arc<dyn ResponseFilter> = Arc::<LoadBalanceFilter>::default();
-                block.response_filters.push(order);
+                block.response_filters.push(Arc::new(AnswersOnlyFilter))
             }
             TestComponent::Log => block.hooks.log = Some(Arc::new(NullQueryLog)),
         }

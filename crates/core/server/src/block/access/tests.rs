@@ -1,14 +1,10 @@
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-
+use portolan_proto::Ede;
+use portolan_proto::Rcode;
 use proptest::prelude::*;
 
 use super::*;
-use crate::Acl;
-use crate::AclAction;
-use crate::AclPolicy;
-use crate::AclRule;
 use crate::BlockComponents;
+use crate::FilterVerdict;
 use crate::ListenerRouting;
 use crate::QueryFilter;
 use crate::TsigPolicy;
@@ -26,20 +22,61 @@ use crate::tsig::TsigRequirement;
 /// Names in two zones, which may have a server block each.
 const NAMES: [&str; 6] = ["a.one", "b.one", "c.one", "a.two", "b.two", "c.two"];
 
-/// A rule that may deny a name: `tsig` if there is no action, and `acl` otherwise.
+/// A rule that may deny a name: `tsig` if there is no action, and a query filter otherwise.
 #[derive(Clone, Debug)]
 struct TestAccessRule {
     zone: &'static str,
-    action: Option<AclAction>,
+    action: Option<TestAction>,
     qtype: Option<Rtype>,
     is_for_client: bool,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum TestAction {
+    Allow,
+    Block,
+    Filter,
+    Drop,
+}
+
+/// A query filter that applies the action of the first matching rule, as `acl` does.
+#[derive(Debug)]
+struct TestAccessFilter(Vec<TestAccessRule>);
+
+impl QueryFilter for TestAccessFilter {
+    fn plugin(&self) -> &'static str {
+        "acl"
+    }
+
+    fn controls_access(&self) -> bool {
+        true
+    }
+
+    fn permits(&self, request: &DnsRequest<'_>) -> bool {
+        matches!(self.check(request), FilterVerdict::Pass)
+    }
+
+    fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict {
+        let rule = self.0.iter().find(|rule| {
+            rule.is_for_client == request.client.ip().is_loopback()
+                && request.query.qname.is_within(&name(rule.zone))
+                && rule.qtype.is_none_or(|qtype| qtype == request.query.qtype)
+        });
+        let deny = |rcode, ede| FilterVerdict::Deny { rcode, ede };
+        match rule.and_then(|rule| rule.action) {
+            None | Some(TestAction::Allow) => FilterVerdict::Pass,
+            Some(TestAction::Block) => deny(Rcode::REFUSED, Ede::BLOCKED),
+            Some(TestAction::Filter) => deny(Rcode::NOERROR, Ede::FILTERED),
+            Some(TestAction::Drop) => FilterVerdict::Drop,
+        }
+    }
+}
+
 fn rules() -> impl Strategy<Value = Vec<TestAccessRule>> {
-    use AclAction::Allow;
-    use AclAction::Block;
-    use AclAction::Drop;
-    use AclAction::Filter;
+    use TestAction::Allow;
+    use TestAction::Block;
+    use TestAction::Drop;
+    use TestAction::Filter;
     let zone = prop::sample::select([&NAMES[..], &["one", "two"]].concat());
     let action = prop::option::of(prop::sample::select(vec![Allow, Block, Filter, Drop]));
     let qtype = prop::option::of(prop::sample::select(vec![Rtype::A, Rtype::AAAA]));
@@ -55,22 +92,13 @@ fn rules() -> impl Strategy<Value = Vec<TestAccessRule>> {
     prop::collection::vec(rule, 0..3)
 }
 
-fn block_with(rules: &[TestAccessRule], families: &crate::Families) -> Arc<RuntimeBlock> {
-    let acl = rules.iter().filter_map(|rule| {
-        let address = Ipv4Addr::new(if rule.is_for_client { 127 } else { 10 }, 0, 0, 1);
-        let policy = AclPolicy {
-            action: rule.action?,
-            types: rule.qtype.into_iter().collect(),
-            networks: vec![IpAddr::from(address).into()],
-        };
-        Some(AclRule {
-            zones: vec![name(rule.zone)],
-            policies: vec![policy],
-        })
-    });
-    let acl: Arc<[AclRule]> = acl.collect();
-    let make_filter =
-        || Arc::new(Acl::new(Arc::clone(&acl), families, "", "")) as Arc<dyn QueryFilter>;
+fn block_with(rules: &[TestAccessRule]) -> Arc<RuntimeBlock> {
+    let acl: Vec<_> = rules
+        .iter()
+        .filter(|rule| rule.action.is_some())
+        .cloned()
+        .collect();
+    let filter = (!acl.is_empty()).then(|| Arc::new(TestAccessFilter(acl)) as Arc<dyn QueryFilter>);
     let tsig = rules
         .iter()
         .find(|rule| rule.action.is_none())
@@ -84,7 +112,7 @@ fn block_with(rules: &[TestAccessRule], families: &crate::Families) -> Arc<Runti
             },
         });
     Arc::new(RuntimeBlock::new(BlockComponents {
-        query_filters: (!acl.is_empty()).then(make_filter).into_iter().collect(),
+        query_filters: filter.into_iter().collect(),
         tsig: tsig.map(Arc::new),
         ..block(vec![layer(0)])
     }))
@@ -104,8 +132,8 @@ proptest! {
             .map(|at| (0, order[at], next(at).map_or_else(|| a(1), |next| cname(order[next]))))
             .collect();
         let shared = shared(table(&rows));
-        let root = (Name::root(), block_with(&root_rules, &shared.families));
-        let own = own_rules.map(|rules| (name("two"), block_with(&rules, &shared.families)));
+        let root = (Name::root(), block_with(&root_rules));
+        let own = own_rules.map(|rules| (name("two"), block_with(&rules)));
         let routing = ListenerRouting::new(std::iter::once(root).chain(own), None);
         let owners = |at: usize| -> Vec<Name> {
             let response = run_query(&shared, &routing, order[at], Rtype::A);

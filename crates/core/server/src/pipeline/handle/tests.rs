@@ -16,7 +16,6 @@ use portolan_proto::Section;
 use super::*;
 use crate::BlockComponents;
 use crate::BlockHooks;
-use crate::ChaosStage;
 use crate::Fallthrough;
 use crate::LocalLayer;
 use crate::QueryEvent;
@@ -24,7 +23,7 @@ use crate::QueryLog;
 use crate::RuntimeBlock;
 use crate::StartupProgress;
 use crate::Transport;
-use crate::WhoamiStage;
+use crate::testing::EmptyAnswerStage;
 use crate::testing::RecordingErrorLog;
 use crate::testing::a;
 use crate::testing::answer;
@@ -286,7 +285,9 @@ fn the_question_is_echoed_octet_by_octet() {
 fn unknown_chaos_names_fail_and_other_classes_are_refused() {
     let shared = shared(table(&[]));
     let routing = routing(BlockComponents {
-        early_stages: vec![Arc::new(ChaosStage::new("v1", &[], "nas"))],
+        early_stages: vec![Arc::new(EmptyAnswerStage(|query| {
+            query.qname.to_name() == name("version.bind")
+        }))],
         ..block(vec![])
     });
     for (name, class, expected) in [
@@ -304,7 +305,7 @@ fn unknown_chaos_names_fail_and_other_classes_are_refused() {
 fn zone_transfers_and_other_classes_are_refused() {
     let shared = shared(table(&[(0, "x.test", a(1))]));
     let routing = routing(BlockComponents {
-        late_stages: vec![Arc::new(WhoamiStage)],
+        late_stages: vec![Arc::new(EmptyAnswerStage(|_| true))],
         ..block(vec![layer(0)])
     });
     for (qtype, class) in [
@@ -615,68 +616,4 @@ fn a_query_with_a_snapshot_older_than_startup_is_retried() {
     assert!(matches!(ask(before), HandleResult::Resolve(_)));
     let after = received(&message, Transport::Udp);
     assert!(matches!(ask(after), HandleResult::Respond));
-}
-
-#[test]
-fn whoami_returns_the_client_address_and_port() {
-    let shared = shared(table(&[]));
-    let routing = routing(BlockComponents {
-        late_stages: vec![Arc::new(WhoamiStage)],
-        ..block(Vec::new())
-    });
-    for (transport, service) in [
-        (Transport::Udp, "_udp.x.test."),
-        (Transport::Tcp, "_tcp.x.test."),
-    ] {
-        let message = query("x.test", Rtype::MX);
-        let mut out = Vec::new();
-        handle(
-            &shared,
-            &routing,
-            &shared.table.load(),
-            &received(&message, transport),
-            &mut out,
-            &mut None,
-            None,
-        );
-        let response = Message::parse(out).unwrap();
-        assert!(response.flags().has(Flags::AUTHORITATIVE));
-        let records: Vec<_> = response
-            .records()
-            .map(|record| {
-                (
-                    record.section,
-                    record.owner().unwrap(),
-                    record.rdata().to_vec(),
-                )
-            })
-            .collect();
-        // Priority 0, weight 0, port 4000, no target.
-        let port = vec![0, 0, 0, 0, 0x0f, 0xa0, 0];
-        assert_eq!(
-            records,
-            [
-                (Section::Additional, name("x.test"), vec![127, 0, 0, 1]),
-                (Section::Additional, name(service), port),
-            ]
-        );
-    }
-}
-
-#[test]
-fn whoami_leaves_out_a_service_name_that_is_too_long() {
-    let shared = shared(table(&[]));
-    let routing = routing(BlockComponents {
-        late_stages: vec![Arc::new(WhoamiStage)],
-        ..block(Vec::new())
-    });
-    let longest = [
-        &"a".repeat(61),
-        &"a".repeat(63),
-        &"a".repeat(63),
-        &"a".repeat(62),
-    ];
-    let longest = longest.map(String::as_str).join(".");
-    let response = run_query(&shared, &routing, &longest, Rtype::A).unwrap();
-    assert_eq!(response.records().count(), 1);
 }

@@ -9,11 +9,13 @@ use portolan_zone::ZoneMap;
 use super::forwarding::resolver;
 use super::forwarding::respond;
 use super::*;
-use crate::BufsizeFilter;
-use crate::MinimalResponseFilter;
+use crate::DnsRequest;
+use crate::FilterVerdict;
+use crate::QueryFilter;
 use crate::ServedZones;
 use crate::Stage;
 use crate::ZoneStage;
+use crate::testing::AnswersOnlyFilter;
 
 /// The records that every test zone starts with.
 const ZONE_HEADER: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.53\n";
@@ -200,7 +202,7 @@ async fn zone_cnames_and_referrals_are_resolved_upstream_for_allowed_clients() {
     let text = "out CNAME example.org.\nsub NS ns.sub\nns.sub A 192.0.2.54\nin CNAME x.sub\n";
     for (networks, response_filters) in [
         (&["127.0.0.0/8"], vec![]),
-        (&["127.0.0.0/8"], vec![Arc::new(MinimalResponseFilter) as _]),
+        (&["127.0.0.0/8"], vec![Arc::new(AnswersOnlyFilter) as _]),
         (&["192.0.2.0/24"], vec![]),
     ] {
         let (may_recurse, is_minimal) =
@@ -293,11 +295,29 @@ fn responses_need_fragments_only_with_bufsize_and_in_private_networks() {
     };
     assert_eq!(limit(vec![], "192.168.1.7"), 1232);
     assert_eq!(
-        limit(vec![Arc::new(BufsizeFilter(2000))], "192.168.1.7"),
+        limit(vec![Arc::new(UdpLimitFilter(2000))], "192.168.1.7"),
         2000
     );
     assert_eq!(
-        limit(vec![Arc::new(BufsizeFilter(2000))], "2001:db8::7"),
+        limit(vec![Arc::new(UdpLimitFilter(2000))], "2001:db8::7"),
         1232
     );
+}
+
+/// A query filter that only sets the size limit of UDP responses.
+#[derive(Debug)]
+struct UdpLimitFilter(u16);
+
+impl QueryFilter for UdpLimitFilter {
+    fn plugin(&self) -> &'static str {
+        "bufsize"
+    }
+
+    fn check(&self, _: &DnsRequest<'_>) -> FilterVerdict {
+        FilterVerdict::Pass
+    }
+
+    fn udp_limit(&self) -> Option<u16> {
+        Some(self.0)
+    }
 }
