@@ -1,3 +1,39 @@
-//! The command line.
+//! The command line. Each command is a module of `command`, with its arguments.
+//!
+//! [`main`] is the entry point of the program. The other public items let `examples/manual.rs`
+//! write the man pages and completion scripts of packages.
 
 #![forbid(unsafe_code)]
+
+mod admin_client;
+mod api;
+mod command;
+mod exit;
+mod external_dns_docker;
+mod go_flags;
+mod terminal;
+
+use std::process::ExitCode;
+
+use self::command::Cli;
+pub use self::command::completions::Shell;
+pub use self::command::completions::script as completion_script;
+pub use self::command::definition;
+use self::terminal::print_error;
+
+/// Runs the program with the process's arguments.
+pub fn main() -> ExitCode {
+    if let Some(advice) = external_dns_docker::advice(std::env::args_os()) {
+        print_error(&advice);
+        return ExitCode::from(2);
+    }
+    let cli = match Cli::parse_args(std::env::args_os()) {
+        Ok(cli) => cli,
+        Err(error) => {
+            // If printing fails, there is no other way to report the error.
+            drop(error.print());
+            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
+        }
+    };
+    cli.run()
+}

@@ -1,4 +1,4 @@
-//! `portolan check`: validates a configuration without serving it.
+//! Finds what would go wrong with a configuration, without serving it.
 //!
 //! A failure that depends only on the environment is a warning, because the check often runs in a
 //! different environment than the service.
@@ -9,9 +9,10 @@ mod finding;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
-use std::process::ExitCode;
 
 use anyhow::Context as _;
+use portolan_authority::dnssec;
+use portolan_authority::file;
 use portolan_config::Bind;
 use portolan_config::ConfigWarning;
 use portolan_config::ForwardStanza;
@@ -23,75 +24,18 @@ use portolan_config::Upstream;
 use portolan_config::ValidatedConfig;
 use prometheus::Registry;
 
+pub use self::finding::CheckFinding;
 use crate::addresses;
 use crate::bindings;
-use crate::check::finding::CheckFinding;
-use crate::cli::ServerOptions;
-use crate::dnssec;
 use crate::dnstap;
-use crate::load::ConfigOrigin;
-use crate::load::LoadError;
-use crate::load::redact;
-use crate::pipeline::check_zones;
 use crate::source::SourceDirectives;
-use crate::terminal::print;
-use crate::terminal::print_error;
 use crate::translate;
 
 /// The message for a configuration that is invalid only in this environment.
-const WOULD_NOT_START: &str = "the server would not start here";
-
-/// Checks `file`, or by default the configuration that would be served. Prints the warnings and the
-/// order of stages, or all errors. With `json`, prints the findings as JSON.
-pub(crate) fn check(options: &ServerOptions, file: Option<&str>, json: bool) -> ExitCode {
-    let origin = match file {
-        Some(file) => Ok(ConfigOrigin::from_path(file)),
-        None => ConfigOrigin::find(options),
-    };
-    let loaded = origin.and_then(|origin| Ok((origin.load(options.port)?, origin)));
-    let findings = match &loaded {
-        Ok((loaded, _)) => collect_findings(loaded),
-        Err(error) => CheckFinding::from_load_error(error),
-    };
-    let is_valid = !findings.iter().any(|finding| finding.is_error);
-    if json {
-        print(&finding::to_json(&findings));
-    } else {
-        print_report(&loaded, &findings, is_valid);
-    }
-    if is_valid {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
-}
-
-/// Prints the findings as text, followed by the stages if the configuration is valid.
-fn print_report(
-    loaded: &Result<(LoadedConfig, ConfigOrigin), LoadError>,
-    findings: &[CheckFinding],
-    is_valid: bool,
-) {
-    match loaded {
-        Ok((loaded, origin)) => {
-            for finding in findings {
-                print_error(&finding.line);
-            }
-            if is_valid {
-                let is_refused = findings.iter().any(|it| it.line.contains(WOULD_NOT_START));
-                print(&match is_refused {
-                    true => format!("{origin}: valid, but {WOULD_NOT_START}"),
-                    false => format!("{origin}: valid"),
-                });
-                print(redact(&format_stages(&loaded.config)).trim_end());
-            }
-        }
-        Err(error) => print_error(&error.to_string()),
-    }
-}
+pub const WOULD_NOT_START: &str = "the server would not start here";
 
 /// Returns the warnings and zone file errors for a configuration that loaded successfully.
-fn collect_findings(loaded: &LoadedConfig) -> Vec<CheckFinding> {
+pub fn check(loaded: &LoadedConfig) -> Vec<CheckFinding> {
     let mut findings: Vec<CheckFinding> = loaded.warnings.iter().map(CheckFinding::from).collect();
     let refused = startup_errors(&loaded.config);
     findings.extend(refused.into_iter().map(|(position, error)| {
@@ -119,10 +63,13 @@ fn collect_findings(loaded: &LoadedConfig) -> Vec<CheckFinding> {
                 CheckFinding::from(&ConfigWarning { position, message })
             }));
         }
-        let keys = dnssec::check(block)
+        let keys = dnssec::check(block.dnssec.as_ref(), &block.file)
             .into_iter()
             .map(|it| (it, &block.position));
-        for (finding, directive_position) in check_zones(block).into_iter().chain(keys) {
+        for (finding, directive_position) in file::check(&block.file, &block.auto)
+            .into_iter()
+            .chain(keys)
+        {
             let finding = CheckFinding::from_zone_finding(&finding, directive_position);
             if reported.insert(finding.line.clone()) {
                 findings.push(finding);
@@ -199,7 +146,7 @@ fn open_certificates(forward: &ForwardStanza) -> anyhow::Result<()> {
 
 /// Formats the stages of each server block in the order in which they run, followed by its other
 /// directives.
-fn format_stages(config: &ValidatedConfig) -> String {
+pub fn format_stages(config: &ValidatedConfig) -> String {
     let mut text = String::new();
     for block in &config.blocks {
         let keys: Vec<String> = block

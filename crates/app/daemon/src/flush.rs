@@ -1,9 +1,8 @@
-//! `portolan flush` and `/cache/flush`: remove cache entries before their TTL expires.
+//! `/cache/flush`: removes cache entries before their TTL expires.
 
 use std::future::ready;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use arc_swap::ArcSwap;
 use portolan_forward::FlushSelector;
 use portolan_forward::ResponseCache;
@@ -34,7 +33,7 @@ pub(crate) struct ActiveCaches(Arc<ArcSwap<Vec<Arc<ResponseCache>>>>);
 
 /// The JSON response to a flush request.
 #[derive(Debug, Deserialize, Serialize)]
-struct FlushReport {
+pub struct FlushReport {
     name: String,
     /// The record type, or `None` for all types.
     #[serde(rename = "type")]
@@ -42,7 +41,7 @@ struct FlushReport {
     /// Whether subdomains were flushed too.
     below: bool,
     /// The number of entries removed.
-    flushed: usize,
+    pub flushed: usize,
 }
 
 impl ActiveCaches {
@@ -113,7 +112,7 @@ pub(crate) fn route(caches: ActiveCaches) -> AdminRoute {
 /// # Errors
 ///
 /// Fails if the server would reject the name or the type.
-pub(crate) fn request_path(name: &str, qtype: Option<&str>, below: bool) -> anyhow::Result<String> {
+pub fn flush_path(name: &str, qtype: Option<&str>, below: bool) -> Result<String, String> {
     let mut query = format!("name={}", escaped(name));
     if let Some(qtype) = qtype {
         query.push_str("&type=");
@@ -122,19 +121,8 @@ pub(crate) fn request_path(name: &str, qtype: Option<&str>, below: bool) -> anyh
     if below {
         query.push_str("&below=true");
     }
-    read(&query).map_err(anyhow::Error::msg)?;
+    read(&query)?;
     Ok(format!("{PATH}?{query}"))
-}
-
-/// Formats the server's response for the user: the JSON itself, or a sentence.
-pub(crate) fn format_report(document: String, json: bool) -> anyhow::Result<String> {
-    let FlushReport { flushed, .. } = serde_json::from_str(&document)
-        .context("cannot parse the server's response to the flush request")?;
-    Ok(match flushed {
-        _ if json => document,
-        1 => "1 cache entry removed".to_owned(),
-        _ => format!("{flushed} cache entries removed"),
-    })
 }
 
 /// Parses `name=NAME[&type=TYPE][&below=true|false]`.
@@ -236,31 +224,21 @@ mod tests {
             "a\\&b.example",
             "b\u{fc}cher.example",
         ] {
-            let path = request_path(name, Some("A"), true).unwrap();
+            let path = flush_path(name, Some("A"), true).unwrap();
             assert!(path.is_ascii() && !path.contains(' '), "{path}");
             let names = read(path.strip_prefix("/cache/flush?").unwrap()).unwrap();
             assert_eq!(names.name, name.parse().unwrap(), "{name}");
             assert_eq!((names.qtype, names.below), (Some(Rtype::A), true));
         }
-        assert!(request_path("a..b", None, false).is_err());
-        assert!(request_path("a", Some("NOPE"), false).is_err());
+        assert!(flush_path("a..b", None, false).is_err());
+        assert!(flush_path("a", Some("NOPE"), false).is_err());
     }
 
     #[test]
-    fn the_report_shows_the_number_of_removed_entries() {
-        let document =
-            |flushed| format!(r#"{{"name":"a.","type":null,"below":false,"flushed":{flushed}}}"#);
+    fn the_report_serializes_with_these_fields() {
         assert_eq!(
-            format_report(document(1), false).unwrap(),
-            "1 cache entry removed"
+            ActiveCaches::default().flush("name=a").unwrap(),
+            r#"{"name":"a.","type":null,"below":false,"flushed":0}"#
         );
-        assert_eq!(
-            format_report(document(3), false).unwrap(),
-            "3 cache entries removed"
-        );
-        assert_eq!(format_report(document(3), true).unwrap(), document(3));
-        assert!(format_report("OK".to_owned(), false).is_err());
-        let answer = ActiveCaches::default().flush("name=a").unwrap();
-        assert_eq!(answer, document(0));
     }
 }

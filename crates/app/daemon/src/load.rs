@@ -11,12 +11,12 @@ use portolan_config::ConvertedConfig;
 use portolan_config::Environment;
 use portolan_config::LoadedConfig;
 
-pub(crate) use self::secrets::redact;
-use crate::cli::ServerOptions;
+pub use self::secrets::redact;
+use crate::options::ServerOptions;
 
 /// The source of the configuration text.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ConfigOrigin {
+pub enum ConfigOrigin {
     /// The path of a Corefile.
     Corefile(String),
     /// The path of a TOML file.
@@ -29,11 +29,13 @@ pub(crate) enum ConfigOrigin {
 
 /// An error from reading or validating the configuration.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum LoadError {
+pub enum LoadError {
     /// The file cannot be read.
     #[error("loading Caddyfile via flag: open {path}: {}{}", io_text(.reason), looked_in(.path))]
     Read {
+        /// The path as the user wrote it.
         path: String,
+        /// The error of the operating system.
         reason: std::io::Error,
     },
     /// The configuration contains errors.
@@ -59,7 +61,11 @@ const MAX_FILE_SIZE: u64 = 16 << 20;
 impl ConfigOrigin {
     /// Determines the origin from the command-line options, reading standard input if they select
     /// it.
-    pub(crate) fn find(options: &ServerOptions) -> Result<Self, LoadError> {
+    ///
+    /// # Errors
+    ///
+    /// Fails if standard input cannot be read.
+    pub fn find(options: &ServerOptions) -> Result<Self, LoadError> {
         if let Some(path) = &options.config {
             return Ok(Self::Toml(path.clone()));
         }
@@ -72,7 +78,7 @@ impl ConfigOrigin {
     }
 
     /// Returns the origin for a path: TOML if it ends in `.toml`, otherwise a Corefile.
-    pub(crate) fn from_path(path: &str) -> Self {
+    pub fn from_path(path: &str) -> Self {
         if Path::new(path)
             .extension()
             .is_some_and(|extension| extension.eq_ignore_ascii_case("toml"))
@@ -92,7 +98,11 @@ impl ConfigOrigin {
     }
 
     /// Reads and validates the configuration.
-    pub(crate) fn load(&self, port: Option<u16>) -> Result<LoadedConfig, LoadError> {
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file cannot be read or the configuration is invalid.
+    pub fn load(&self, port: Option<u16>) -> Result<LoadedConfig, LoadError> {
         let options = config::LoadOptions {
             default_port: port,
             env: &ProcessEnvironment,
@@ -111,7 +121,11 @@ impl ConfigOrigin {
     }
 
     /// Reads the configuration and converts it from Corefile to TOML or back.
-    pub(crate) fn convert(&self, port: Option<u16>) -> Result<ConvertedConfig, LoadError> {
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file cannot be read or the configuration is invalid.
+    pub fn convert(&self, port: Option<u16>) -> Result<ConvertedConfig, LoadError> {
         let options = config::LoadOptions {
             default_port: port,
             env: &ProcessEnvironment,

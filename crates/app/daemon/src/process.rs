@@ -16,8 +16,8 @@ use prometheus::IntCounter;
 use tokio::runtime::Builder;
 use tracing::Level;
 
-use crate::cli::LogFormat;
-use crate::cli::ServerOptions;
+use crate::options::LogFormat;
+use crate::options::ServerOptions;
 use crate::version;
 
 /// Initializes logging from the options and the configuration.

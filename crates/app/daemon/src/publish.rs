@@ -1,8 +1,5 @@
 //! Connects the `publish` directives of a server block to its sources.
 
-mod command;
-mod takeover;
-
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 pub(crate) use portolan_publish::DesiredCollector;
@@ -12,8 +9,6 @@ pub(crate) use portolan_publish::ZoneReport;
 pub(crate) use portolan_publish::routes;
 use portolan_target::AddressTarget;
 
-pub(crate) use self::command::publish;
-pub(crate) use self::takeover::names_to_take_over;
 use crate::source::RunningSource;
 
 /// Plans the publishers of a server block with the given sources.

@@ -1,7 +1,6 @@
 //! `portolan publish --once` and `--withdraw`: run the publishers without a server.
 
 use std::collections::BTreeSet;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -18,16 +17,13 @@ use portolan_telemetry::readiness::Readiness;
 use tokio::runtime::Builder;
 use tokio::runtime::Handle;
 
-use crate::cli::PublishArgs;
-use crate::cli::ServerOptions;
 use crate::load::ConfigOrigin;
+use crate::options::ServerOptions;
 use crate::process;
 use crate::publish::collector;
-use crate::publish::names_to_take_over;
 use crate::publish::primary_source;
 use crate::services::SharedServices;
 use crate::source::RunningSource;
-use crate::terminal::print_error;
 
 /// The time that the engines may take to list their containers.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
@@ -38,28 +34,26 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time allowed for flushing the log at exit.
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The exit code when changes remain unapplied, or when this configuration owns no record.
-const EXIT_INCOMPLETE: u8 = 4;
-
-/// Runs one cycle of each publisher.
-pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
-    match try_publish(options, args) {
-        Ok(RunResult::Done) => ExitCode::SUCCESS,
-        Ok(RunResult::Incomplete | RunResult::Empty) => ExitCode::from(EXIT_INCOMPLETE),
-        Ok(RunResult::Failed) => ExitCode::FAILURE,
-        Err(error) => {
-            print_error(&format!("{error:#}"));
-            ExitCode::FAILURE
-        }
-    }
+/// The settings of a single run of the publishers.
+#[derive(Debug)]
+pub struct PublishOnce<'a> {
+    /// Whether to delete all records that the configuration owns instead of publishing.
+    pub withdraw: bool,
+    /// Whether to log the changes without making them.
+    pub dry_run: bool,
+    /// The names whose existing records are taken over, as the user wrote them.
+    pub take_over: &'a [String],
+    /// The only publisher that takes records over, or `None` for all of them.
+    pub publisher: Option<&'a str>,
 }
 
-/// Sets up the log and the runtime, then runs the publishers.
-fn try_publish(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<RunResult> {
-    ensure!(
-        args.action.is_none(),
-        "'confirm' needs a running server: remove --once and --withdraw"
-    );
+/// Sets up the log and a runtime, runs one cycle of each publisher, and returns the worst result.
+///
+/// # Errors
+///
+/// Fails if the configuration is invalid or has no publisher, if a source cannot be loaded, or if
+/// no publisher wants a name that is to be taken over.
+pub fn publish_once(options: &ServerOptions, args: &PublishOnce<'_>) -> anyhow::Result<RunResult> {
     let loaded = ConfigOrigin::find(options)?.load(options.port)?;
     let log = process::start_log(options, &loaded.config)?;
     process::warn(&loaded);
@@ -76,7 +70,7 @@ fn try_publish(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<Ru
 /// Runs one cycle of each publisher, and returns the worst result.
 async fn run_cycles(
     config: &ValidatedConfig,
-    args: &PublishArgs,
+    args: &PublishOnce<'_>,
     metrics: &MetricsRegistry,
 ) -> anyhow::Result<RunResult> {
     let mut parts = SharedServices::new(metrics, &Readiness::default(), &Handle::current())?;
@@ -95,7 +89,7 @@ async fn run_cycles(
             .await,
         );
     }
-    let requested = names_to_take_over(args)?;
+    let requested = names_to_take_over(args.take_over)?;
     let (mut worst, mut unwanted) = (None, requested.clone());
     for block in config.blocks.iter().filter(|it| !it.publish.is_empty()) {
         let desired = match args.withdraw {
@@ -105,7 +99,7 @@ async fn run_cycles(
         for directive in &block.publish {
             let mut directive = directive.value.clone();
             directive.dry_run |= args.dry_run;
-            let is_meant = args.publisher.iter().all(|it| *it == directive.name);
+            let is_meant = args.publisher.is_none_or(|it| it == directive.name);
             let take_over = match desired.as_ref().filter(|_| is_meant) {
                 Some(desired) => wanted_among(&requested, desired, &directive),
                 None => BTreeSet::new(),
@@ -123,6 +117,18 @@ async fn run_cycles(
         bail!("no publisher is configured to publish {name}: check --take-over and --publisher");
     }
     Ok(worst)
+}
+
+/// Parses the arguments of `--take-over`.
+///
+/// # Errors
+///
+/// Fails if one of them is not a domain name.
+pub fn names_to_take_over(arguments: &[String]) -> anyhow::Result<BTreeSet<Name>> {
+    let parse = |text: &String| {
+        Name::from_ascii_or_idn(text).with_context(|| format!("--take-over {text:?} is not a name"))
+    };
+    arguments.iter().map(parse).collect()
 }
 
 /// Returns the subset of `names` that some source wants `publisher` to publish.

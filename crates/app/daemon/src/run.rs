@@ -34,14 +34,11 @@ use self::digests::ReloadCounters;
 use self::listeners::ListenerLog;
 use crate::addresses;
 use crate::bindings::BindWatcher;
-use crate::cli::ServerOptions;
-use crate::console::Console;
-use crate::flush;
 use crate::generation::Generation;
 use crate::generation::ListenPlan;
 use crate::load::ConfigOrigin;
 use crate::location::ListenerLocations;
-use crate::members;
+use crate::options::ServerOptions;
 use crate::port_conflict;
 use crate::priority::LowPriorityThreads;
 use crate::privileges::PrivilegeDrop;
@@ -54,21 +51,14 @@ use crate::process::runtime;
 use crate::process::stacktrace;
 use crate::process::start_log;
 use crate::process::warn;
-use crate::publish;
 use crate::services::SharedServices;
 use crate::services::cores;
 use crate::signals::SignalListener;
 use crate::signals::SignalRequest;
-use crate::terminal::print_error;
-use crate::version;
-use crate::wan;
 
 /// The time that sources may delay the first answer. Names that load later are served once they
 /// arrive.
 const START_LOAD_TIMEOUT: Duration = Duration::from_millis(100);
-
-/// The time after the first answer by which sources have usually loaded.
-const STARTUP_SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// The time allowed for queries in flight after the shutdown signal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -122,19 +112,13 @@ struct Supervisor {
     shutdown_timeout: Option<Duration>,
 }
 
-/// Runs the server until a signal stops it. Calls `on_started` when startup has finished.
-pub(crate) fn serve(options: &ServerOptions, on_started: fn()) -> ExitCode {
-    match try_serve(options, on_started) {
-        Ok(code) => code,
-        Err(error) => {
-            print_error(&format!("{error:#}"));
-            ExitCode::FAILURE
-        }
-    }
-}
-
-/// Loads the configuration, sets up the log and the runtimes, and runs the supervisor.
-fn try_serve(options: &ServerOptions, on_started: fn()) -> anyhow::Result<ExitCode> {
+/// Runs the server until a signal stops it, and returns the exit code of the process.
+///
+/// # Errors
+///
+/// Fails if the server cannot start, for example because its configuration is invalid or a port is
+/// in use.
+pub fn serve(options: &ServerOptions) -> anyhow::Result<ExitCode> {
     let origin = ConfigOrigin::find(options)?;
     let loaded = origin.load(options.port)?;
     let privilege_drop = PrivilegeDrop::plan(options.user.as_deref())?;
@@ -157,11 +141,6 @@ fn try_serve(options: &ServerOptions, on_started: fn()) -> anyhow::Result<ExitCo
             Ok((supervisor, waiting)) => {
                 let (supervisor, pidfile) = (supervisor?, options.pidfile.as_deref());
                 low_priority.lower_priority();
-                let (tasks, stop) = (&supervisor.parts.tasks, supervisor.parts.stop.clone());
-                tasks.spawn(stop.run_until_cancelled_owned(async move {
-                    tokio::time::sleep(STARTUP_SETTLE_TIME).await;
-                    on_started();
-                }));
                 Ok(Box::pin(supervisor.run(pidfile, signals, waiting)).await)
             }
             // Nothing is being served yet, so there is nothing to drain.
@@ -188,19 +167,10 @@ impl Supervisor {
         hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
         let readiness = Readiness::default();
         let parts = SharedServices::new(&metrics, &readiness, queries.handle())?;
-        let mut routes = vec![
-            members::route(parts.clusters.clone()),
-            flush::route(parts.caches.clone()),
-            version::route(),
-            wan::route(parts.sources.wan.clone()),
-            wan::page_route(parts.sources.wan.clone()),
-        ];
-        routes.extend(publish::routes(&parts.publishers, &readiness));
-        routes.extend(Console::new(&parts, &metrics, &readiness).routes());
         let services = AdminServices {
             metrics: metrics.clone(),
             readiness: readiness.clone(),
-            routes,
+            routes: crate::admin::routes(&parts, &metrics, &readiness),
             access_policy: parts.access.policy(&parts.server),
         };
         let admin = AdminServer::bind(services, &[])?;

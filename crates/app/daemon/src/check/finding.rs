@@ -1,4 +1,4 @@
-//! The findings of `portolan check`, as text for users and as JSON for editors.
+//! The findings of `portolan check`.
 
 use std::sync::Arc;
 
@@ -6,27 +6,25 @@ use portolan_config::ConfigError;
 use portolan_config::ConfigWarning;
 use portolan_config::SourcePosition;
 use portolan_files::zones;
-use serde_json::Value;
-use serde_json::json;
 
 use crate::load::LoadError;
-use crate::load::redact;
 
 /// An error or a warning that `portolan check` reports.
 #[derive(Debug)]
-pub(super) struct CheckFinding {
+pub struct CheckFinding {
     /// Whether the finding prevents the configuration from being used.
-    pub(super) is_error: bool,
+    pub is_error: bool,
     /// The complete line for text output.
-    pub(super) line: String,
-    position: SourcePosition,
+    pub line: String,
+    /// The place in the configuration or in a zone file.
+    pub position: SourcePosition,
     /// The message without its position.
-    message: String,
+    pub message: String,
 }
 
 impl CheckFinding {
     /// Returns the errors of a configuration that failed to load, followed by its warnings.
-    pub(super) fn from_load_error(error: &LoadError) -> Vec<Self> {
+    pub fn from_load_error(error: &LoadError) -> Vec<Self> {
         match error {
             LoadError::Read { path, .. } => vec![Self {
                 is_error: true,
@@ -91,17 +89,6 @@ impl CheckFinding {
             message,
         }
     }
-
-    /// Returns the finding as a JSON object for editors.
-    fn to_json(&self) -> Value {
-        json!({
-            "file": &*self.position.file,
-            "line": self.position.line,
-            "column": self.position.column,
-            "severity": if self.is_error { "error" } else { "warning" },
-            "message": redact(&self.message),
-        })
-    }
 }
 
 impl From<&ConfigError> for CheckFinding {
@@ -124,11 +111,4 @@ impl From<&ConfigWarning> for CheckFinding {
             message: warning.message.clone(),
         }
     }
-}
-
-/// Formats findings as a JSON array with one object per line.
-pub(super) fn to_json(findings: &[CheckFinding]) -> String {
-    let objects = findings.iter().map(|finding| finding.to_json().to_string());
-    let objects = objects.collect::<Vec<_>>().join(",\n ");
-    format!("[{objects}]")
 }

@@ -12,7 +12,7 @@ use portolan_config::Secrets;
 static KNOWN: LazyLock<RwLock<Secrets>> = LazyLock::new(RwLock::default);
 
 /// Returns a message with a placeholder for each secret.
-pub(crate) fn redact(text: &str) -> String {
+pub fn redact(text: &str) -> String {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
     known.redact(text)
 }

@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use portolan_daemon::redact;
 use portolan_telemetry::log;
 
 /// Returns whether the terminal should get no text styling (<https://no-color.org>).
@@ -26,7 +27,7 @@ pub(crate) fn print_verbatim(text: &str) {
 /// characters are escaped.
 pub(crate) fn print_error(text: &str) {
     let mut shown = String::with_capacity(text.len() + 1);
-    for line in crate::load::redact(text).lines() {
+    for line in redact(text).lines() {
         log::escape(line, &mut shown);
         shown.push('\n');
     }

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::CommandFactory as _;
 
-use crate::cli::Cli;
+use crate::command::Cli;
 
 /// The flags whose `EXTERNAL_DNS_*` variables are read.
 const FLAGS_WITH_VARIABLE: [&str; 20] = [

@@ -20,13 +20,27 @@ use anyhow::Context as _;
 
 use self::draft::CorefileDraft;
 use self::flags::ExternalDnsFlags;
-use crate::cli::ExternalDnsArgs;
 use crate::terminal::print_error;
 
 const MAX_FILE_SIZE: u64 = 4 << 20;
 
+/// The arguments of `portolan import external-dns`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ExternalDnsArgs {
+    /// A YAML file with Helm values, a Flux release or a Deployment; `-` reads standard input
+    #[arg(short = 'f', long, value_name = "FILE")]
+    values: Option<String>,
+    /// The YAML file (unless --values is used), followed by any additional external-dns flags
+    #[arg(
+        value_name = "FILE|FLAGS",
+        trailing_var_arg = true,
+        allow_hyphen_values = true
+    )]
+    arguments: Vec<String>,
+}
+
 /// Returns the generated Corefile, and prints notes about untranslated settings to standard error.
-pub(crate) fn import(args: &ExternalDnsArgs) -> anyhow::Result<String> {
+pub(super) fn corefile(args: &ExternalDnsArgs) -> anyhow::Result<String> {
     let (file, arguments) = match args.arguments.split_first() {
         Some((first, rest)) if args.values.is_none() && is_file(first) => (Some(first), rest),
         _ => (args.values.as_ref(), args.arguments.as_slice()),

@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use anyhow::anyhow;
 use anyhow::bail;
 use anyhow::ensure;
+use portolan_authority::dnssec::KeyFiles;
 use portolan_config::DnssecKey;
 use portolan_config::ValidatedConfig;
 use portolan_proto::Name;
@@ -13,12 +14,45 @@ use portolan_target::AddressSource;
 use portolan_target::AddressTarget;
 use serde_json::Value;
 
-use crate::cli::AHealthyDnsArgs;
-use crate::dnssec::KeyFiles;
 use crate::terminal::print_error;
 
+/// The flags of a-healthy-dns.
+#[derive(Debug, clap::Args)]
+pub(crate) struct AHealthyDnsArgs {
+    /// Name of the zone
+    #[arg(long, value_name = "ZONE")]
+    hosted_zone: String,
+    /// Names within the zone, with their addresses and ports
+    #[arg(long, value_name = "JSON")]
+    zone_resolutions: String,
+    /// Name servers of the zone, the primary first
+    #[arg(long, value_name = "JSON")]
+    ns: String,
+    /// Additional zones that contain the same names
+    #[arg(long, value_name = "JSON", default_value = "[]")]
+    alias_zones: String,
+    /// The port to listen on
+    #[arg(long = "port", value_name = "PORT", default_value = "53053")]
+    listen: u16,
+    /// Interval between health checks, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "30")]
+    test_min_interval: u16,
+    /// Timeout of a health check, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "2")]
+    test_timeout: u16,
+    /// Log level; only `debug` has an effect
+    #[arg(long, value_name = "LEVEL")]
+    log_level: Option<String>,
+    /// The PEM file of the key that signs the zone
+    #[arg(long, value_name = "FILE")]
+    priv_key_path: Option<String>,
+    /// The algorithm of that key [default: RSASHA256]
+    #[arg(long, value_name = "ALGORITHM")]
+    priv_key_alg: Option<String>,
+}
+
 /// Returns the Corefile equivalent to the flags, and prints its warnings to standard error.
-pub(crate) fn corefile(flags: &AHealthyDnsArgs) -> anyhow::Result<String> {
+pub(super) fn corefile(flags: &AHealthyDnsArgs) -> anyhow::Result<String> {
     let zone = name(&flags.hosted_zone).context("--hosted-zone")?;
     let aliases = parse_names(&flags.alias_zones).context("--alias-zones")?;
     let servers = parse_names(&flags.ns).context("--ns")?;

@@ -1,42 +1,39 @@
-//! `portolan members` and `/members`: list the members of the cluster.
-
-use std::future::ready;
+//! `portolan members`: lists the members of the cluster.
 
 use anyhow::Context as _;
 use portolan_cluster::MemberStatus;
 use portolan_console::table;
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::AdminRoute;
-use portolan_telemetry::admin::EndpointKind;
-use portolan_telemetry::admin::RouteAccess;
-use portolan_telemetry::admin::RouteHandler;
+use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::clusters::ActiveClusters;
+use crate::admin_client::HealthAddressArgs;
+use crate::admin_client::send_request_with_fallback;
+use crate::terminal::print;
 
-/// The path of the members endpoint.
-pub(crate) const PATH: &str = "/members";
-
-/// Returns the admin route that lists the members of `clusters`.
-pub(crate) fn route(clusters: ActiveClusters) -> AdminRoute {
-    AdminRoute {
-        serves: EndpointKind::Health,
-        path: PATH,
-        method: RouteMethod::Get,
-        access: RouteAccess::Anyone,
-        method_hint: None,
-        handler: RouteHandler::new(move |_| {
-            ready(AdminResponse::Json(to_json(&clusters.members())))
-        }),
-    }
+/// The arguments of `portolan members`.
+#[derive(Debug, clap::Args)]
+pub(super) struct MembersArgs {
+    #[command(flatten)]
+    address: HealthAddressArgs,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
 }
 
-fn to_json(members: &[MemberStatus]) -> String {
-    serde_json::to_string(members).unwrap_or_else(|_| "[]".to_owned())
+/// Runs `portolan members`.
+pub(super) fn run(options: &ServerOptions, args: &MembersArgs) -> anyhow::Result<()> {
+    let body = send_request_with_fallback(
+        options,
+        args.address.explicit(),
+        RouteMethod::Get,
+        "/members",
+    )?;
+    print(&format_members(body, args.json)?);
+    Ok(())
 }
 
 /// Formats the server's response for the user: the JSON itself, or a table.
-pub(crate) fn format_members(document: String, json: bool) -> anyhow::Result<String> {
+fn format_members(document: String, json: bool) -> anyhow::Result<String> {
     let members: Vec<MemberStatus> = serde_json::from_str(&document)
         .context("the server did not return a valid list of members")?;
     if json {
@@ -83,7 +80,7 @@ mod tests {
     #[test]
     fn a_member_serializes_with_these_fields() {
         assert_eq!(
-            to_json(&[member("a", 3)]),
+            serde_json::to_string(&[member("a", 3)]).unwrap(),
             concat!(
                 r#"[{"id":"a#0000000000000001","name":"a","address":"192.0.2.1:7946","#,
                 r#""state":"alive","epoch":1,"version":12,"records":3,"served":true,"#,
@@ -94,7 +91,7 @@ mod tests {
 
     #[test]
     fn members_are_shown_in_columns() {
-        let document = to_json(&[member("a", 3), member("longer", 1000)]);
+        let document = serde_json::to_string(&[member("a", 3), member("longer", 1000)]).unwrap();
         assert_eq!(
             format_members(document.clone(), false).unwrap(),
             "NAME    ADDRESS         STATE  RECORDS  SERVED  VERSION\n\

@@ -1,6 +1,5 @@
 //! The `portolan` binary.
 
-mod code;
 #[cfg(all(target_arch = "x86_64", any(target_env = "musl", test)))]
 mod memcpy;
 
@@ -8,7 +7,7 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     tune_allocator();
-    portolan_daemon::main(code::release)
+    portolan_cli::main()
 }
 
 /// Makes the allocator return large blocks to the operating system as soon as they are freed.

@@ -4,16 +4,35 @@ use std::collections::BTreeSet;
 
 use anyhow::Context as _;
 use anyhow::ensure;
+use clap::Subcommand;
+use portolan_authority::dnssec::KeyFiles;
+use portolan_authority::dnssec::now;
+use portolan_daemon::ConfigOrigin;
+use portolan_daemon::ServerOptions;
 use portolan_proto::Name;
 use portolan_zone::dnssec::entry_keys;
 
-use super::KeyFiles;
-use super::now;
-use crate::cli::ServerOptions;
-use crate::load::ConfigOrigin;
+use crate::terminal::print;
+
+/// The subcommands of `portolan dnssec`.
+#[derive(Debug, Subcommand)]
+pub(super) enum DnssecAction {
+    /// Print the DS records to add to the parent zone
+    Ds {
+        /// Name of the signed zone
+        zone: String,
+    },
+}
+
+/// Runs `portolan dnssec`.
+pub(super) fn run(options: &ServerOptions, action: &DnssecAction) -> anyhow::Result<()> {
+    let DnssecAction::Ds { zone } = action;
+    print(&ds(options, zone)?);
+    Ok(())
+}
 
 /// Returns the DS records of the keys that currently sign the zone's DNSKEY RRset, one per line.
-pub(crate) fn ds(options: &ServerOptions, zone: &str) -> anyhow::Result<String> {
+fn ds(options: &ServerOptions, zone: &str) -> anyhow::Result<String> {
     let apex = Name::from_ascii_or_idn(zone)
         .with_context(|| format!("'{zone}' is not a valid zone name"))?;
     let origin = ConfigOrigin::find(options)?;

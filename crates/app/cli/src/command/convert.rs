@@ -2,14 +2,22 @@
 
 use std::process::ExitCode;
 
-use crate::cli::ServerOptions;
-use crate::load::ConfigOrigin;
+use portolan_daemon::ConfigOrigin;
+use portolan_daemon::ServerOptions;
+
 use crate::terminal::print_error;
 use crate::terminal::print_verbatim;
 
+/// The arguments of `portolan convert`.
+#[derive(Debug, clap::Args)]
+pub(super) struct ConvertArgs {
+    /// Corefile, or TOML if the name ends in `.toml` [default: the file that `serve` loads]
+    file: Option<String>,
+}
+
 /// Prints the given configuration file, or the default one, in the other format.
-pub(crate) fn convert(options: &ServerOptions, file: Option<&str>) -> ExitCode {
-    let origin = match file {
+pub(super) fn run(options: &ServerOptions, args: &ConvertArgs) -> ExitCode {
+    let origin = match &args.file {
         Some(file) => Ok(ConfigOrigin::from_path(file)),
         None => ConfigOrigin::find(options),
     };

@@ -6,21 +6,15 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::ValueEnum as _;
-
-#[path = "../src/cli.rs"]
-#[expect(dead_code, reason = "only its description is of interest here")]
-mod cli;
-#[path = "../src/completions.rs"]
-mod completions;
-
-use cli::Cli;
-use cli::Shell;
+use portolan_cli::Shell;
+use portolan_cli::completion_script;
+use portolan_cli::definition;
 
 fn main() -> anyhow::Result<()> {
     let directory = std::env::args_os().nth(1);
-    let directory = PathBuf::from(directory.context("which DIRECTORY?")?);
+    let directory = PathBuf::from(directory.context("usage: manual DIRECTORY")?);
     fs::create_dir_all(&directory)?;
-    clap_mangen::generate_to(Cli::definition(), &directory)?;
+    clap_mangen::generate_to(definition(), &directory)?;
     for shell in Shell::value_variants() {
         // These are the file names that each shell looks for.
         let name = match shell {
@@ -28,7 +22,7 @@ fn main() -> anyhow::Result<()> {
             Shell::Zsh => "_portolan",
             Shell::Fish => "portolan.fish",
         };
-        fs::write(directory.join(name), completions::script(*shell))?;
+        fs::write(directory.join(name), completion_script(*shell))?;
     }
     Ok(())
 }

@@ -2,50 +2,48 @@
 
 mod screen;
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use portolan_console::ListPage;
 use portolan_console::NameChangeItem;
 use portolan_console::ServerStatus;
+use portolan_console::TopName;
 use portolan_console::UpstreamItem;
 use portolan_console::show_status;
 use portolan_console::table;
+use portolan_daemon::ServerOptions;
 
 use self::screen::TerminalScreen;
+use super::upstreams::show_upstreams;
 use crate::admin_client::AdminTarget;
-use crate::cli::ServerOptions;
-use crate::cli::TopArgs;
-use crate::console::TopName;
-use crate::inspect::parse_response;
-use crate::inspect::show_upstreams;
-use crate::terminal::print_error;
+use crate::api::parse_response;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of recent name changes shown.
 const MAX_CHANGES: usize = 10;
 
+/// The arguments of `portolan top`.
+#[derive(Debug, clap::Args)]
+pub(super) struct TopArgs {
+    /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
+    /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
+    #[arg(long, value_name = "SERVER")]
+    at: Option<String>,
+}
+
 /// Runs `portolan top`.
-pub(crate) fn top(options: &ServerOptions, args: &TopArgs) -> ExitCode {
-    let result = AdminTarget::find(options, args.at.as_deref()).and_then(|server| {
-        // Fetch before switching screens, so that an initial error stays visible.
-        let mut lines = fetch_lines(&server)?;
-        let screen = TerminalScreen::open()?;
-        loop {
-            screen.draw(&lines)?;
-            if screen.wait_for_quit(REFRESH_INTERVAL)? {
-                return Ok(());
-            }
-            lines = fetch_lines(&server).unwrap_or_else(|error| vec![format!("{error:#}")]);
+pub(super) fn run(options: &ServerOptions, args: &TopArgs) -> anyhow::Result<()> {
+    let server = AdminTarget::find(options, args.at.as_deref())?;
+    // Fetch before switching screens, so that an initial error stays visible.
+    let mut lines = fetch_lines(&server)?;
+    let screen = TerminalScreen::open()?;
+    loop {
+        screen.draw(&lines)?;
+        if screen.wait_for_quit(REFRESH_INTERVAL)? {
+            return Ok(());
         }
-    });
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            print_error(&format!("{error:#}"));
-            ExitCode::FAILURE
-        }
+        lines = fetch_lines(&server).unwrap_or_else(|error| vec![format!("{error:#}")]);
     }
 }
 

@@ -1,41 +1,35 @@
-//! The `portolan wan` command.
+//! `portolan wan`: shows the public address.
 
-use std::process::ExitCode;
-
+use portolan_daemon::ServerOptions;
 use serde_json::Value;
 
 use crate::admin_client::AdminTarget;
-use crate::cli::ServerArgs;
-use crate::cli::ServerOptions;
-use crate::inspect::EXIT_DEGRADED;
-use crate::inspect::finish;
-use crate::inspect::parse_response;
-use crate::inspect::show;
+use crate::api::ServerArgs;
+use crate::api::parse_response;
+use crate::api::show;
+use crate::exit::EXIT_DEGRADED;
 
 /// Prints the public addresses and the answer of each lookup server.
-pub(crate) fn command(options: &ServerOptions, args: &ServerArgs) -> ExitCode {
-    finish(
-        AdminTarget::find(options, args.at.as_deref()).and_then(|server| {
-            let body = server.get("/api/v1/wan")?;
-            let document: Value = parse_response(&body)?;
-            let families = ["wan4", "wan6"].map(|name| (name, &document[name]));
-            let lines = match document["wan4"]["last_round"].is_null() {
-                true => vec![
-                    "the public address is not known: 'wan-address' is not configured, or its \
+pub(super) fn run(options: &ServerOptions, args: &ServerArgs) -> anyhow::Result<u8> {
+    let server = AdminTarget::find(options, args.at.as_deref())?;
+    let body = server.get("/api/v1/wan")?;
+    let document: Value = parse_response(&body)?;
+    let families = ["wan4", "wan6"].map(|name| (name, &document[name]));
+    let lines = match document["wan4"]["last_round"].is_null() {
+        true => vec![
+            "the public address is not known: 'wan-address' is not configured, or its \
                      first lookup has not finished"
-                        .to_owned(),
-                ],
-                false => families.into_iter().flat_map(lines).collect(),
-            };
-            show(args, &body, lines);
-            let mut known = families
-                .iter()
-                .filter(|(_, it)| it["address"].is_string())
-                .peekable();
-            let is_healthy = known.peek().is_some() && known.all(|(_, it)| it["quorum"] == true);
-            Ok(if is_healthy { 0 } else { EXIT_DEGRADED })
-        }),
-    )
+                .to_owned(),
+        ],
+        false => families.into_iter().flat_map(lines).collect(),
+    };
+    show(args, &body, lines);
+    let mut known = families
+        .iter()
+        .filter(|(_, it)| it["address"].is_string())
+        .peekable();
+    let is_healthy = known.peek().is_some() && known.all(|(_, it)| it["quorum"] == true);
+    Ok(if is_healthy { 0 } else { EXIT_DEGRADED })
 }
 
 /// Formats the state of one address family as lines of text.

@@ -13,11 +13,10 @@ use std::net::ToSocketAddrs as _;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use portolan_daemon::ConfigOrigin;
+use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 use portolan_telemetry::admin::SOCKET_PREFIX;
-
-use crate::cli::ServerOptions;
-use crate::load::ConfigOrigin;
 
 /// The timeout for each connect, read and write.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,10 +44,29 @@ pub(crate) enum AdminTarget {
     },
 }
 
+/// The arguments that select the server of `health`, `members` and `flush`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct HealthAddressArgs {
+    /// `HOST:PORT` of the server's health endpoint [default: the `health` address in ./Corefile or
+    /// in the file given with `-conf`]
+    address: Option<String>,
+    /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
+    /// among several on this host
+    #[arg(long, value_name = "SERVER", conflicts_with = "address")]
+    at: Option<String>,
+}
+
 /// The error for a failed connection to a running server's admin endpoint.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct UnreachableError(String);
+
+impl HealthAddressArgs {
+    /// Returns the address given with `--at` or as the positional argument.
+    pub(crate) fn explicit(&self) -> Option<&str> {
+        self.at.as_deref().or(self.address.as_deref())
+    }
+}
 
 impl AdminTarget {
     /// Selects the server to contact: the one given by `at` or `PORTOLAN_AT`, otherwise the one

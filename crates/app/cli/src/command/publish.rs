@@ -1,40 +1,79 @@
-//! `portolan publish`: lists published names, confirms deletions and requests takeovers.
-
-use std::process::ExitCode;
+//! `portolan publish`: lists published names, confirms deletions, requests takeovers, or runs the
+//! publishers once.
 
 use anyhow::anyhow;
+use anyhow::ensure;
+use clap::Subcommand;
 use portolan_console::ListPage;
-use portolan_console::PublicationItem;
+use portolan_console::escaped;
+use portolan_daemon::PublishOnce;
+use portolan_daemon::ServerOptions;
+use portolan_daemon::names_to_take_over;
+use portolan_publish::PublicationItem;
+use portolan_publish::RunResult;
 use portolan_publish::ZoneReport;
 use portolan_telemetry::admin::RouteMethod;
 
-use super::takeover::names_to_take_over;
 use crate::admin_client::AdminTarget;
 use crate::admin_client::send_request_with_fallback;
-use crate::cli::PublishAction;
-use crate::cli::PublishArgs;
-use crate::cli::ServerArgs;
-use crate::cli::ServerOptions;
-use crate::inspect::EXIT_DEGRADED;
-use crate::inspect::finish;
-use crate::inspect::parse_response;
-use crate::inspect::show;
-use crate::url::escaped;
+use crate::api::ServerArgs;
+use crate::api::parse_response;
+use crate::api::show;
+use crate::exit::EXIT_DEGRADED;
 
-/// Runs `portolan publish` against a running server.
-pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
-    finish(match &args.action {
-        None if args.take_over.is_empty() => list(options, &args.asker),
+/// The exit code when changes remain unapplied, or when this configuration owns no record.
+const EXIT_INCOMPLETE: u8 = 4;
+
+/// The arguments of `portolan publish`.
+#[derive(Debug, clap::Args)]
+pub(super) struct PublishArgs {
+    /// Synchronize the zones once and exit; needs no running server
+    #[arg(long, group = "alone", conflicts_with_all = ["at", "json"])]
+    once: bool,
+    /// Delete all records that this configuration owns and exit; stop the server first
+    #[arg(long, group = "alone", conflicts_with_all = ["at", "json"])]
+    withdraw: bool,
+    /// With --once or --withdraw: show the changes without making them
+    #[arg(long, requires = "alone")]
+    dry_run: bool,
+    /// Take over the existing records of these names; with --once, needs no running server
+    #[arg(long, value_name = "NAME", num_args = 1.., conflicts_with = "withdraw")]
+    take_over: Vec<String>,
+    /// With --take-over: take the records over only in this publisher
+    #[arg(long, value_name = "NAME", requires = "take_over")]
+    publisher: Option<String>,
+    #[command(subcommand)]
+    action: Option<PublishAction>,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+/// The subcommands of `portolan publish`.
+#[derive(Debug, Subcommand)]
+enum PublishAction {
+    /// Allow deletions that a publisher is holding back because they exceed `max_delete`
+    Confirm {
+        /// Name of the publisher
+        name: String,
+        #[command(flatten)]
+        server: ServerArgs,
+    },
+}
+
+/// Runs `portolan publish`.
+pub(super) fn run(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> {
+    if args.once || args.withdraw {
+        return once(options, args);
+    }
+    match &args.action {
+        None if args.take_over.is_empty() => list(options, &args.server),
         None => take_over(options, args),
         Some(PublishAction::Confirm { .. }) if !args.take_over.is_empty() => Err(anyhow!(
             "'confirm' and --take-over are separate commands: run one after the other"
         )),
-        Some(PublishAction::Confirm {
-            name,
-            asker: server,
-        }) => {
+        Some(PublishAction::Confirm { name, server }) => {
             let path = format!("/api/v1/publish/confirm?name={}", escaped(name));
-            let at = server.at.as_deref().or(args.asker.at.as_deref());
+            let at = server.at.as_deref().or(args.server.at.as_deref());
             post(options, at, &path).map(|body| {
                 show(
                     server,
@@ -46,6 +85,25 @@ pub(crate) fn publish(options: &ServerOptions, args: &PublishArgs) -> ExitCode {
                 0
             })
         }
+    }
+}
+
+/// Runs one cycle of each publisher without a server, and returns the exit code.
+fn once(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> {
+    ensure!(
+        args.action.is_none(),
+        "'confirm' needs a running server: remove --once and --withdraw"
+    );
+    let request = PublishOnce {
+        withdraw: args.withdraw,
+        dry_run: args.dry_run,
+        take_over: &args.take_over,
+        publisher: args.publisher.as_deref(),
+    };
+    Ok(match portolan_daemon::publish_once(options, &request)? {
+        RunResult::Done => 0,
+        RunResult::Incomplete | RunResult::Empty => EXIT_INCOMPLETE,
+        RunResult::Failed => 1,
     })
 }
 
@@ -56,11 +114,11 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
         .map(|it| format!("&publisher={it}"))
         .unwrap_or_default();
     let mut code = 0;
-    for name in names_to_take_over(args)? {
+    for name in names_to_take_over(&args.take_over)? {
         let name = name.to_string();
         let name = name.trim_end_matches('.');
         let path = format!("/api/v1/publish/take-over?name={}{only}", escaped(name));
-        let body = post(options, args.asker.at.as_deref(), &path)?;
+        let body = post(options, args.server.at.as_deref(), &path)?;
         let mut lines = Vec::new();
         for publication in parse_response::<ListPage<PublicationItem>>(&body)?.items {
             lines.push(format!("{name}: {}", publication.text));
@@ -69,7 +127,7 @@ fn take_over(options: &ServerOptions, args: &PublishArgs) -> anyhow::Result<u8> 
                 code = EXIT_DEGRADED;
             }
         }
-        show(&args.asker, &body, lines);
+        show(&args.server, &body, lines);
     }
     Ok(code)
 }

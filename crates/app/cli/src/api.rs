@@ -1,0 +1,70 @@
+//! Requests to the JSON API of a running server, and the output of their responses.
+
+use std::io::IsTerminal as _;
+
+use anyhow::Context as _;
+use portolan_console::escaped;
+use portolan_daemon::ServerOptions;
+use portolan_telemetry::log;
+use serde::de::DeserializeOwned;
+
+use crate::admin_client::AdminTarget;
+use crate::terminal::is_plain;
+use crate::terminal::print;
+
+/// The arguments that select a running server and the output format.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ServerArgs {
+    /// Server to connect to: `HOST:PORT` of its health endpoint, or `portolan/DNS-PORT` to choose
+    /// among several on this host [default: `PORTOLAN_AT` if set, otherwise the local server]
+    #[arg(long, value_name = "SERVER")]
+    pub(crate) at: Option<String>,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+/// Sends a `GET` request for `path` to the selected server, and returns the body.
+pub(crate) fn fetch(
+    options: &ServerOptions,
+    server: &ServerArgs,
+    path: &str,
+) -> anyhow::Result<String> {
+    AdminTarget::find(options, server.at.as_deref())?.get(path)
+}
+
+/// Parses a JSON response from the server.
+pub(crate) fn parse_response<T: DeserializeOwned>(body: &str) -> anyhow::Result<T> {
+    serde_json::from_str(body)
+        .context("cannot parse the server's response; it may run a different version")
+}
+
+/// Builds an API path with a query string of the parameters that have a value.
+pub(crate) fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -> String {
+    let given = parameters
+        .iter()
+        .filter_map(|(key, value)| Some(format!("{key}={}", escaped((*value)?))));
+    let query = given.collect::<Vec<_>>().join("&");
+    format!(
+        "/api/v1/{endpoint}{}{query}",
+        if query.is_empty() { "" } else { "?" }
+    )
+}
+
+/// Prints `body` with `--json`, otherwise `lines` with the first one in bold. Control characters in
+/// the lines are escaped, because they may come from untrusted sources.
+pub(crate) fn show(server: &ServerArgs, body: &str, lines: Vec<String>) {
+    if server.json {
+        return print(body);
+    }
+    let is_bold = !is_plain() && std::io::stdout().is_terminal();
+    let lines = lines.iter().enumerate().map(|(index, line)| {
+        let mut shown = String::with_capacity(line.len());
+        log::escape(line, &mut shown);
+        match index {
+            0 if is_bold => format!("\u{1b}[1m{shown}\u{1b}[0m"),
+            _ => shown,
+        }
+    });
+    print(&lines.collect::<Vec<_>>().join("\n"));
+}

@@ -1,0 +1,305 @@
+//! The definition of the command line, and the dispatch to its commands.
+
+mod check;
+pub(crate) mod completions;
+mod convert;
+mod dnssec;
+mod explain;
+mod flush;
+mod health;
+mod import;
+mod members;
+mod pools;
+mod publish;
+mod records;
+mod status;
+mod top;
+mod upstreams;
+mod version;
+mod wan;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::Arg;
+use clap::CommandFactory as _;
+use clap::FromArgMatches as _;
+use clap::Parser;
+use clap::Subcommand;
+use portolan_daemon::ServerOptions;
+
+use crate::api::ServerArgs;
+use crate::exit::fail;
+use crate::exit::finish;
+use crate::exit::report;
+use crate::go_flags;
+use crate::terminal::print;
+use crate::terminal::print_error;
+
+/// A DNS server for container hosts.
+#[derive(Debug, Parser)]
+#[command(name = "portolan", disable_version_flag = true, max_term_width = 100)]
+#[command(
+    after_help = "As in CoreDNS, server options also work with one dash: -conf, -dns.port.\n\
+                  Run 'portolan COMMAND --help' for the options of a command."
+)]
+pub(crate) struct Cli {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    options: ServerOptions,
+    /// Arguments that are neither a command nor a flag
+    #[arg(hide = true, value_name = "ARGUMENT")]
+    extra: Vec<String>,
+}
+
+/// The commands, in the order of the help.
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run the DNS server (the default)
+    Serve,
+    /// Validate a configuration and show the order in which its directives run
+    Check(check::CheckArgs),
+    /// Convert a Corefile to TOML, or TOML to a Corefile
+    Convert(convert::ConvertArgs),
+    /// Check that the server is alive (exit code 1 if it is not)
+    Health(health::HealthArgs),
+    /// List the members of the cluster
+    Members(members::MembersArgs),
+    /// Remove a name from the server's cache
+    Flush(flush::FlushArgs),
+    /// Explain how a name is answered (exit code 5 if the client gets no records)
+    Explain(explain::ExplainArgs),
+    /// List local records and where they come from (exit code 5 if there are none)
+    Records(records::RecordsArgs),
+    /// List the upstream servers and their state (exit code 4 if one is down)
+    Upstreams(ServerArgs),
+    /// List the pool targets and their health (exit code 4 if one is down)
+    Pools(ServerArgs),
+    /// Show the public IP address (exit code 4 if it is unknown or unconfirmed)
+    Wan(ServerArgs),
+    /// Generate a Corefile from another server's configuration
+    #[command(subcommand)]
+    Import(import::ImportCommand),
+    /// Show the server's status (exit code 3 if it is not running, 4 if it has a problem)
+    Status(status::StatusArgs),
+    /// Show a live overview of the server; press `q` to quit
+    Top(top::TopArgs),
+    /// Print a shell completion script
+    Completions(completions::CompletionsArgs),
+    /// List or synchronize the names that are published to external DNS providers
+    Publish(publish::PublishArgs),
+    /// Print the DS records of signed zones; needs no running server
+    #[command(subcommand)]
+    Dnssec(dnssec::DnssecAction),
+    /// Print the version
+    Version,
+}
+
+/// The commands whose work depends on the configuration, so that their help lists `--conf`.
+const CONFIGURED_COMMANDS: [&str; 4] = ["check", "convert", "dnssec", "publish"];
+
+/// Returns the definition of the command line. Every command accepts the server options, but
+/// its help lists only those that it needs.
+pub fn definition() -> clap::Command {
+    let root = Cli::command();
+    let globals = root.get_arguments().filter(|arg| arg.is_global_set());
+    let globals: Vec<Arg> = globals.cloned().collect();
+    root.mut_subcommands(|command| {
+        if command.get_name() == "serve" {
+            return command;
+        }
+        let is_configured = CONFIGURED_COMMANDS.contains(&command.get_name());
+        // Clap does not propagate a global argument to a command that has its own copy.
+        command.args(globals.iter().map(|arg| {
+            let is_file = matches!(arg.get_id().as_str(), "conf" | "config");
+            let arg = arg.clone().help_heading("Configuration");
+            arg.hide(!(is_configured && is_file))
+        }))
+    })
+}
+
+impl Cli {
+    /// Parses the command line.
+    ///
+    /// # Errors
+    ///
+    /// Returns clap's usage error, whose exit code is 2, like that of CoreDNS for an unknown flag.
+    pub(crate) fn parse_args(
+        args: impl IntoIterator<Item = OsString>,
+    ) -> Result<Self, clap::Error> {
+        let args = go_flags::normalize(args);
+        Self::from_arg_matches(&definition().try_get_matches_from(args)?)
+    }
+
+    /// Runs the command, and returns the exit code of the process.
+    pub(crate) fn run(&self) -> ExitCode {
+        let options = &self.options;
+        if !self.extra.is_empty() {
+            print_error(&format!(
+                "extra command line arguments: [{}]",
+                self.extra.join(" ")
+            ));
+            return ExitCode::FAILURE;
+        }
+        if options.version {
+            return version::run();
+        }
+        if options.plugins {
+            print(&format!(
+                "{}\n",
+                portolan_config::directive_names().join("\n")
+            ));
+            return ExitCode::SUCCESS;
+        }
+        match self.command.as_ref().unwrap_or(&Command::Serve) {
+            Command::Serve => portolan_daemon::serve(options).unwrap_or_else(|error| fail(&error)),
+            Command::Check(args) => check::run(options, args),
+            Command::Convert(args) => convert::run(options, args),
+            Command::Health(args) => report(health::run(options, args)),
+            Command::Members(args) => report(members::run(options, args)),
+            Command::Flush(args) => report(flush::run(options, args)),
+            Command::Explain(args) => finish(explain::run(options, args)),
+            Command::Records(args) => finish(records::run(options, args)),
+            Command::Upstreams(args) => finish(upstreams::run(options, args)),
+            Command::Pools(args) => finish(pools::run(options, args)),
+            Command::Wan(args) => finish(wan::run(options, args)),
+            Command::Import(command) => report(import::run(command)),
+            Command::Status(args) => finish(status::run(options, args)),
+            Command::Top(args) => report(top::run(options, args)),
+            Command::Completions(args) => completions::run(args),
+            Command::Publish(args) => finish(publish::run(options, args)),
+            Command::Dnssec(action) => report(dnssec::run(options, action)),
+            Command::Version => version::run(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_daemon::LogFormat;
+
+    use super::*;
+
+    fn parse(args: &[&str]) -> Result<Cli, clap::Error> {
+        Cli::parse_args(
+            std::iter::once("portolan")
+                .chain(args.iter().copied())
+                .map(OsString::from),
+        )
+    }
+
+    #[test]
+    fn long_flags_accept_one_or_two_dashes() {
+        for args in [
+            &[
+                "-conf",
+                "F",
+                "-dns.port",
+                "5354",
+                "-quiet",
+                "-log-format",
+                "text",
+            ][..],
+            &[
+                "--conf=F",
+                "--dns.port=5354",
+                "--quiet",
+                "--log-format=text",
+            ],
+            &["-conf=F", "-p", "5354", "-quiet", "-log-format=text"],
+            &[
+                "serve",
+                "-conf",
+                "F",
+                "-p",
+                "5354",
+                "-quiet",
+                "-log-format=text",
+            ],
+        ] {
+            let options = parse(args).unwrap().options;
+            assert_eq!(options.conf.as_deref(), Some("F"), "{args:?}");
+            assert_eq!(options.port, Some(5354), "{args:?}");
+            assert!(options.quiet, "{args:?}");
+            assert_eq!(options.log_format, LogFormat::Text, "{args:?}");
+        }
+    }
+
+    #[test]
+    fn server_options_are_accepted_before_and_after_every_command() {
+        let flags = [
+            "-conf=F",
+            "-p=54",
+            "-pidfile=P",
+            "-user=U",
+            "-quiet",
+            "-log-format=text",
+        ];
+        for command in [
+            &["serve"][..],
+            &["check"],
+            &["status"],
+            &["version"],
+            &["dnssec", "ds", "example.org"],
+            &["publish", "confirm", "name"],
+        ] {
+            for args in [[command, &flags].concat(), [&flags, command].concat()] {
+                let options = parse(&args).unwrap().options;
+                assert_eq!(options.conf.as_deref(), Some("F"), "{args:?}");
+                assert_eq!(options.port, Some(54), "{args:?}");
+                assert_eq!(options.pidfile, Some("P".into()), "{args:?}");
+                assert_eq!(options.user.as_deref(), Some("U"), "{args:?}");
+                assert!(options.quiet, "{args:?}");
+                assert_eq!(options.log_format, LogFormat::Text, "{args:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_help_of_a_command_lists_only_its_own_options() {
+        for (command, has_conf, has_pidfile) in [
+            (&["serve"][..], true, true),
+            (&["check"], true, false),
+            (&["dnssec", "ds"], true, false),
+            (&["explain"], false, false),
+            (&["import", "a-healthy-dns"], false, false),
+        ] {
+            for args in [
+                [command, &["--help"]].concat(),
+                [&["help"], command].concat(),
+            ] {
+                let help = parse(&args).unwrap_err().to_string();
+                assert_eq!(help.contains("--conf"), has_conf, "{help}");
+                assert_eq!(help.contains("--pidfile"), has_pidfile, "{help}");
+            }
+        }
+    }
+
+    #[test]
+    fn boolean_flags_accept_an_explicit_value() {
+        for (args, expected) in [
+            (&["-quiet"][..], Some(true)),
+            (&["-quiet=true"], Some(true)),
+            (&["--quiet=1"], Some(true)),
+            (&["-quiet=false"], Some(false)),
+            (&["--quiet=F"], Some(false)),
+            (&["-quiet=yes"], None),
+            (&["-quiet="], None),
+        ] {
+            let quiet = parse(args).ok().map(|cli| cli.options.quiet);
+            assert_eq!(quiet, expected, "{args:?}");
+        }
+    }
+
+    #[test]
+    fn stray_arguments_are_kept_for_the_error() {
+        assert_eq!(parse(&["stray", "more"]).unwrap().extra, ["stray", "more"]);
+    }
+
+    #[test]
+    fn an_unknown_flag_is_a_usage_error() {
+        assert_eq!(parse(&["-nope"]).unwrap_err().exit_code(), 2);
+        assert_eq!(parse(&["-p", "x"]).unwrap_err().exit_code(), 2);
+    }
+}

@@ -1,0 +1,97 @@
+//! `portolan check`: validates a configuration without serving it.
+
+use std::process::ExitCode;
+
+use portolan_config::LoadedConfig;
+use portolan_daemon::CheckFinding;
+use portolan_daemon::ConfigOrigin;
+use portolan_daemon::LoadError;
+use portolan_daemon::ServerOptions;
+use portolan_daemon::WOULD_NOT_START;
+use portolan_daemon::check;
+use portolan_daemon::format_stages;
+use portolan_daemon::redact;
+use serde_json::Value;
+use serde_json::json;
+
+use crate::terminal::print;
+use crate::terminal::print_error;
+
+/// The arguments of `portolan check`.
+#[derive(Debug, clap::Args)]
+pub(super) struct CheckArgs {
+    /// Corefile, or TOML if the name ends in `.toml` [default: the file that `serve` loads]
+    file: Option<String>,
+    /// Print errors and warnings as JSON, for editors
+    #[arg(long)]
+    json: bool,
+}
+
+/// Checks `file`, or by default the configuration that would be served. Prints the warnings and the
+/// order of stages, or all errors. With `json`, prints the findings as JSON.
+pub(super) fn run(options: &ServerOptions, args: &CheckArgs) -> ExitCode {
+    let origin = match &args.file {
+        Some(file) => Ok(ConfigOrigin::from_path(file)),
+        None => ConfigOrigin::find(options),
+    };
+    let loaded = origin.and_then(|origin| Ok((origin.load(options.port)?, origin)));
+    let findings = match &loaded {
+        Ok((loaded, _)) => check(loaded),
+        Err(error) => CheckFinding::from_load_error(error),
+    };
+    let is_valid = !findings.iter().any(|finding| finding.is_error);
+    if args.json {
+        print(&to_json(&findings));
+    } else {
+        print_report(&loaded, &findings, is_valid);
+    }
+    if is_valid {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
+}
+
+/// Prints the findings as text, followed by the stages if the configuration is valid.
+fn print_report(
+    loaded: &Result<(LoadedConfig, ConfigOrigin), LoadError>,
+    findings: &[CheckFinding],
+    is_valid: bool,
+) {
+    match loaded {
+        Ok((loaded, origin)) => {
+            for finding in findings {
+                print_error(&finding.line);
+            }
+            if is_valid {
+                let is_refused = findings.iter().any(|it| it.line.contains(WOULD_NOT_START));
+                print(&match is_refused {
+                    true => format!("{origin}: valid, but {WOULD_NOT_START}"),
+                    false => format!("{origin}: valid"),
+                });
+                print(redact(&format_stages(&loaded.config)).trim_end());
+            }
+        }
+        Err(error) => print_error(&error.to_string()),
+    }
+}
+
+/// Formats findings as a JSON array with one object per line.
+fn to_json(findings: &[CheckFinding]) -> String {
+    let objects = findings
+        .iter()
+        .map(|finding| to_json_object(finding).to_string());
+    let objects = objects.collect::<Vec<_>>().join(",\n ");
+    format!("[{objects}]")
+}
+
+/// Returns a finding as a JSON object for editors.
+fn to_json_object(finding: &CheckFinding) -> Value {
+    json!({
+        "file": &*finding.position.file,
+        "line": finding.position.line,
+        "column": finding.position.column,
+        "severity": if finding.is_error { "error" } else { "warning" },
+        "message": redact(&finding.message),
+    })
+}

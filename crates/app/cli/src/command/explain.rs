@@ -1,0 +1,55 @@
+//! `portolan explain`: shows how a running server answers a name.
+
+use std::net::IpAddr;
+
+use portolan_console::Explanation;
+use portolan_console::show_explanation;
+use portolan_daemon::ServerOptions;
+
+use crate::api::ServerArgs;
+use crate::api::api_path;
+use crate::api::fetch;
+use crate::api::parse_response;
+use crate::api::show;
+use crate::exit::EXIT_NO_RECORDS;
+
+/// The arguments of `portolan explain`.
+#[derive(Debug, clap::Args)]
+pub(super) struct ExplainArgs {
+    /// Domain name or URL; an IP address is looked up in reverse
+    name: String,
+    /// Record type [default: A]
+    #[arg(value_name = "TYPE")]
+    rtype: Option<String>,
+    /// Client address to simulate [default: this host]
+    #[arg(long, value_name = "IP")]
+    client: Option<IpAddr>,
+    /// Listener that receives the query, such as `:54` [default: the first listener]
+    #[arg(long, value_name = "LISTENER")]
+    to: Option<String>,
+    /// Also query the upstreams, if the answer depends on them
+    #[arg(long)]
+    resolve: bool,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+/// Runs `portolan explain`.
+pub(super) fn run(options: &ServerOptions, args: &ExplainArgs) -> anyhow::Result<u8> {
+    let client = args.client.map(|client| client.to_string());
+    let path = api_path(
+        "explain",
+        &[
+            ("name", Some(&args.name)),
+            ("type", args.rtype.as_ref()),
+            ("client", client.as_ref()),
+            ("to", args.to.as_ref()),
+            ("resolve", args.resolve.then(|| "true".to_owned()).as_ref()),
+        ],
+    );
+    let body = fetch(options, &args.server, &path)?;
+    let explanation: Explanation = parse_response(&body)?;
+    show(&args.server, &body, show_explanation(&explanation));
+    let has_records = !explanation.records.is_empty() || explanation.pending;
+    Ok(if has_records { 0 } else { EXIT_NO_RECORDS })
+}

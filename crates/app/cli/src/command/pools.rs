@@ -1,0 +1,39 @@
+//! `portolan pools`: lists the targets of pools and their health.
+
+use portolan_console::ListPage;
+use portolan_console::PoolItem;
+use portolan_console::escaped;
+use portolan_console::show_pools;
+use portolan_daemon::ServerOptions;
+
+use crate::admin_client::AdminTarget;
+use crate::api::ServerArgs;
+use crate::api::parse_response;
+use crate::api::show;
+use crate::exit::EXIT_DEGRADED;
+
+/// Runs `portolan pools`.
+pub(super) fn run(options: &ServerOptions, args: &ServerArgs) -> anyhow::Result<u8> {
+    let server = AdminTarget::find(options, args.at.as_deref())?;
+    let page = |after: &str| {
+        parse_response::<ListPage<PoolItem>>(
+            &server.get(&format!("/api/v1/pools?limit=20{after}"))?,
+        )
+    };
+    let mut list = page("")?;
+    while let Some(next) = &list.next {
+        let more = page(&format!("&after={}", escaped(next)))?;
+        list.items.extend(more.items);
+        list.next = more.next;
+    }
+    show(
+        args,
+        &serde_json::to_string(&list)?,
+        show_pools(&list.items),
+    );
+    Ok(if list.items.iter().any(PoolItem::is_degraded) {
+        EXIT_DEGRADED
+    } else {
+        0
+    })
+}

@@ -1,0 +1,72 @@
+//! `portolan records`: lists the local records of a running server.
+
+use portolan_console::ListPage;
+use portolan_console::RecordItem;
+use portolan_console::show_records;
+use portolan_daemon::ServerOptions;
+
+use crate::api::ServerArgs;
+use crate::api::api_path;
+use crate::api::fetch;
+use crate::api::parse_response;
+use crate::api::show;
+use crate::exit::EXIT_NO_RECORDS;
+use crate::terminal::print_error;
+
+/// The arguments of `portolan records`.
+#[derive(Debug, clap::Args)]
+pub(super) struct RecordsArgs {
+    /// Text to search for in the name, value or owner of a record
+    text: Option<String>,
+    /// List only records of this type
+    #[arg(long = "type", value_name = "TYPE")]
+    rtype: Option<String>,
+    /// List only records from this host
+    #[arg(long, value_name = "HOST")]
+    host: Option<String>,
+    /// List only records that are not served
+    #[arg(long)]
+    hidden: bool,
+    /// Start listing after this name
+    #[arg(long, value_name = "NAME")]
+    after: Option<String>,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+/// Runs `portolan records`.
+pub(super) fn run(options: &ServerOptions, args: &RecordsArgs) -> anyhow::Result<u8> {
+    let state = args.hidden.then(|| "hidden".to_owned());
+    let limit = "1000".to_owned();
+    let page = |after: Option<&String>| {
+        let path = api_path(
+            "records",
+            &[
+                ("q", args.text.as_ref()),
+                ("type", args.rtype.as_ref()),
+                ("host", args.host.as_ref()),
+                ("state", state.as_ref()),
+                ("limit", Some(&limit)),
+                ("after", after),
+            ],
+        );
+        let body = fetch(options, &args.server, &path)?;
+        anyhow::Ok((parse_response::<ListPage<RecordItem>>(&body)?, body))
+    };
+    let (mut list, body) = page(args.after.as_ref())?;
+    // With `--json`, the caller handles pagination.
+    while let Some(next) = list.next.take().filter(|_| !args.server.json) {
+        let (more, _) = page(Some(&next))?;
+        list.items.extend(more.items);
+        list.next = more.next;
+    }
+    show(&args.server, &body, show_records(&list));
+    if list.items.is_empty() && !args.server.json {
+        print_error("No records found. Run portolan explain NAME to see why a name has none.");
+    }
+    Ok(if list.items.is_empty() {
+        EXIT_NO_RECORDS
+    } else {
+        0
+    })
+}

@@ -1,0 +1,52 @@
+//! `portolan status`: shows the state of a running server.
+
+use std::thread;
+use std::time::Duration;
+use std::time::Instant;
+
+use portolan_console::ServerStatus;
+use portolan_console::show_status;
+use portolan_daemon::ServerOptions;
+
+use crate::api::ServerArgs;
+use crate::api::api_path;
+use crate::api::fetch;
+use crate::api::parse_response;
+use crate::api::show;
+use crate::exit::EXIT_DEGRADED;
+
+/// The polling interval of `status --wait`.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The arguments of `portolan status`.
+#[derive(Debug, clap::Args)]
+pub(super) struct StatusArgs {
+    /// Wait up to this long for the server to run without problems, such as `30s` or `2m`
+    #[arg(long, value_name = "DURATION")]
+    wait: Option<humantime::Duration>,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+/// Runs `portolan status`.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the command has nothing else to do while it waits"
+)]
+pub(super) fn run(options: &ServerOptions, args: &StatusArgs) -> anyhow::Result<u8> {
+    let until = Instant::now() + args.wait.map_or(Duration::ZERO, |wait| *wait);
+    loop {
+        let response = fetch(options, &args.server, &api_path("status", &[]))
+            .and_then(|body| Ok((parse_response::<ServerStatus>(&body)?, body)));
+        let is_healthy = response
+            .as_ref()
+            .is_ok_and(|(status, _)| status.state == "healthy");
+        if !is_healthy && Instant::now() < until {
+            thread::sleep(POLL_INTERVAL);
+            continue;
+        }
+        let (status, body) = response?;
+        show(&args.server, &body, show_status(&status));
+        return Ok(if is_healthy { 0 } else { EXIT_DEGRADED });
+    }
+}

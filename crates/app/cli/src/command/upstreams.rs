@@ -1,0 +1,47 @@
+//! `portolan upstreams`: lists the upstreams of a running server and their state.
+
+use portolan_console::ListPage;
+use portolan_console::UpstreamItem;
+use portolan_console::table;
+use portolan_daemon::ServerOptions;
+
+use crate::api::ServerArgs;
+use crate::api::api_path;
+use crate::api::fetch;
+use crate::api::parse_response;
+use crate::api::show;
+use crate::exit::EXIT_DEGRADED;
+
+/// Runs `portolan upstreams`.
+pub(super) fn run(options: &ServerOptions, server: &ServerArgs) -> anyhow::Result<u8> {
+    let limit = "1000".to_owned();
+    let path = api_path("upstreams", &[("limit", Some(&limit))]);
+    let body = fetch(options, server, &path)?;
+    let list: ListPage<UpstreamItem> = parse_response(&body)?;
+    show(server, &body, show_upstreams(&list));
+    let is_down = |upstream: &UpstreamItem| upstream.state == "down";
+    Ok(if list.items.iter().any(is_down) {
+        EXIT_DEGRADED
+    } else {
+        0
+    })
+}
+
+/// Formats the upstreams as a table.
+pub(super) fn show_upstreams(list: &ListPage<UpstreamItem>) -> Vec<String> {
+    let head = ["ADDRESS", "STATE", "ROUND-TRIP", "FAILURES"].map(str::to_owned);
+    let rows = list.items.iter().map(|upstream| {
+        let time = upstream.round_trip_ms;
+        [
+            upstream.address.clone(),
+            upstream.state.clone(),
+            time.map_or_else(|| "-".to_owned(), |time| format!("{time:.1} ms")),
+            match &upstream.last_failure {
+                Some(last) => format!("{}: {last}", upstream.failures),
+                None => upstream.failures.to_string(),
+            },
+        ]
+    });
+    let rows: Vec<[String; 4]> = std::iter::once(head).chain(rows).collect();
+    table(&rows)
+}

@@ -1,0 +1,31 @@
+//! `/members`: lists the members of the cluster.
+
+use std::future::ready;
+
+use portolan_cluster::MemberStatus;
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
+
+use crate::clusters::ActiveClusters;
+
+/// Returns the admin route that lists the members of `clusters`.
+pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Health,
+        path: "/members",
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: None,
+        handler: RouteHandler::new(move |_| {
+            ready(AdminResponse::Json(to_json(&clusters.members())))
+        }),
+    }
+}
+
+fn to_json(members: &[MemberStatus]) -> String {
+    serde_json::to_string(members).unwrap_or_else(|_| "[]".to_owned())
+}

@@ -1,0 +1,46 @@
+//! `/version`: reports the version and the build.
+
+use std::future::ready;
+
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
+
+use crate::version::BUILD_TIME;
+use crate::version::REVISION;
+use crate::version::VERSION;
+
+/// Returns the Joyride-compatible `/version` route.
+pub(super) fn route() -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::Version,
+        path: "/version",
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: Some("Method not allowed\n"),
+        handler: RouteHandler::new(|_| ready(AdminResponse::Json(document()))),
+    }
+}
+
+/// Returns the JSON body of `/version`.
+fn document() -> String {
+    let or_unknown = |text: &'static str| if text.is_empty() { "unknown" } else { text };
+    let info = VersionInfo {
+        version: VERSION,
+        git_commit: or_unknown(REVISION),
+        build_time: or_unknown(BUILD_TIME),
+    };
+    // Serializing strings cannot fail.
+    serde_json::to_string(&info).unwrap_or_default() + "\n"
+}
+
+/// The JSON response of `/version`, with Joyride's field names.
+#[derive(serde::Serialize)]
+struct VersionInfo {
+    version: &'static str,
+    git_commit: &'static str,
+    build_time: &'static str,
+}
