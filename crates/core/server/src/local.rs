@@ -113,7 +113,7 @@ impl LocalLookup<'_> {
 
 impl Fallthrough {
     /// Returns whether an unknown `qname` falls through.
-    pub fn covers(&self, qname: &Qname) -> bool {
+    pub(crate) fn covers(&self, qname: &Qname) -> bool {
         match self {
             Self::Never => false,
             Self::Within(zones) => zones.iter().any(|zone| qname.is_within(zone)),

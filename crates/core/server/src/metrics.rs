@@ -1,6 +1,5 @@
 //! The server's Prometheus metrics, with the names and labels that CoreDNS uses.
 
-pub(crate) mod acl;
 pub(crate) mod histogram;
 pub(crate) mod listeners;
 pub(crate) mod tally;
@@ -12,7 +11,6 @@ use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use acl::AclFamilies;
 use listeners::ListenerFamilies;
 use portolan_proto::Rtype;
 use prometheus::IntCounter;
@@ -64,10 +62,6 @@ pub struct Families {
     pub(crate) cname_loops: IntCounter,
     /// `portolan_send_errors_total`
     pub(crate) send_errors: IntCounter,
-    /// `coredns_dns64_requests_translated_total`
-    pub(crate) translated: IntCounterVec,
-    /// `coredns_acl_*`
-    pub(crate) acl: AclFamilies,
 }
 
 /// The metric handles of one server block on one listener.
@@ -223,14 +217,6 @@ impl Families {
                 "portolan_send_errors_total",
                 "Responses that could not be sent.",
             )?,
-            translated: IntCounterVec::new(
-                Opts::new(
-                    "coredns_dns64_requests_translated_total",
-                    "Responses with addresses translated by DNS64.",
-                ),
-                &["server"],
-            )?,
-            acl: AclFamilies::register(registry)?,
         };
         families.register_in(registry)?;
         Ok(families)
@@ -252,7 +238,6 @@ impl Families {
         registry.register(Box::new(self.connections.clone()))?;
         registry.register(Box::new(self.evicted.clone()))?;
         registry.register(Box::new(self.cname_loops.clone()))?;
-        registry.register(Box::new(self.translated.clone()))?;
         registry.register(Box::new(self.send_errors.clone()))
     }
 
