@@ -6,7 +6,7 @@ use portolan_proto::Name;
 pub(crate) use portolan_server::bind::*;
 
 /// Formats a zone and port as the key of a server block.
-pub(crate) fn key(scheme: &str, zone: &Name, port: u16) -> String {
+pub fn key(scheme: &str, zone: &Name, port: u16) -> String {
     match scheme {
         "dns" => format!("{zone}:{port}"),
         _ => format!("{scheme}://{zone}:{port}"),

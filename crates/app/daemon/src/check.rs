@@ -7,27 +7,23 @@ mod certificates;
 mod finding;
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::path::Path;
 
 use anyhow::Context as _;
 use portolan_authority::dnssec;
 use portolan_authority::file;
-use portolan_config::Bind;
 use portolan_config::ConfigWarning;
 use portolan_config::ForwardStanza;
 use portolan_config::LoadedConfig;
-use portolan_config::Located;
 use portolan_config::Scheme;
 use portolan_config::SourcePosition;
 use portolan_config::Upstream;
 use portolan_config::ValidatedConfig;
+use portolan_server::bind;
 use prometheus::Registry;
 
 pub use self::finding::CheckFinding;
-use crate::addresses;
 use crate::bindings;
-use crate::dnstap;
 use crate::source::SourceDirectives;
 use crate::translate;
 
@@ -86,14 +82,15 @@ fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Erro
         .expect("the metrics of sources have distinct names");
     let mut refused = Vec::new();
     for block in &config.blocks {
+        // This fails if `except` leaves no address.
         if let Some(first) = block.bind.first()
-            && let Err(error) = check_bind(&block.bind)
+            && let Err(error) = bind::listeners(&block.bind, Scheme::Dns, 0)
         {
-            refused.push((first.position.clone(), error));
+            refused.push((first.position.clone(), error.into()));
         }
         for tap in &block.dnstap {
             refused.extend(
-                dnstap::check(tap)
+                portolan_dnstap::check(tap)
                     .err()
                     .map(|error| (tap.position.clone(), error)),
             );
@@ -111,11 +108,6 @@ fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Erro
         }
     }
     refused
-}
-
-/// Fails if `except` leaves no address of `bind`.
-fn check_bind(bind: &[Located<Bind>]) -> anyhow::Result<()> {
-    addresses::listeners(bind, Scheme::Dns, 0).map(drop)
 }
 
 /// Returns a warning for each `resolv.conf` file of `forward` that cannot be opened.
@@ -142,49 +134,4 @@ fn open_certificates(forward: &ForwardStanza) -> anyhow::Result<()> {
         portolan_text::file::open(path).with_context(|| format!("tls: {}", path.display()))?;
     }
     Ok(())
-}
-
-/// Formats the stages of each server block in the order in which they run, followed by its other
-/// directives.
-pub fn format_stages(config: &ValidatedConfig) -> String {
-    let mut text = String::new();
-    for block in &config.blocks {
-        let keys: Vec<String> = block
-            .value
-            .keys
-            .iter()
-            .flat_map(|key| {
-                key.value
-                    .zones
-                    .iter()
-                    .map(|zone| addresses::key(key.scheme.as_str(), zone, key.port))
-            })
-            .collect();
-        // Writing to a string does not fail.
-        let _ = writeln!(text, "\n{} ({})", keys.join(" "), block.position);
-        for (index, stage) in block.value.stages().iter().enumerate() {
-            let suffix = if stage.reached {
-                ""
-            } else {
-                "  (never reached)"
-            };
-            let note = if stage.note.is_empty() { "" } else { "  - " };
-            let _ = writeln!(
-                text,
-                "  {}. {:<18} {}{note}{}{suffix}",
-                index + 1,
-                stage.name,
-                stage.position,
-                stage.note,
-            );
-        }
-        let settings = block.value.settings();
-        if !settings.is_empty() {
-            text.push_str("  Other directives:\n");
-        }
-        for (name, position) in settings {
-            let _ = writeln!(text, "     {name:<18} {position}");
-        }
-    }
-    text
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_certificates::CertificateSource;
 use portolan_certificates::CertificateWatcher;
 use portolan_certificates::ClientAuth;
 use portolan_certificates::ServerTls;
@@ -53,8 +52,4 @@ pub(crate) fn client_auth(directive: &Tls) -> anyhow::Result<Option<ClientAuth>>
         authorities,
         is_optional: directive.client_auth == tls::ClientAuth::IfGiven,
     }))
-}
-
-pub(crate) fn origin(certificate: &CertificateSource) -> CertificateSource {
-    certificate.clone()
 }

@@ -1,15 +1,17 @@
 //! `portolan check`: validates a configuration without serving it.
 
+use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use portolan_config::LoadedConfig;
+use portolan_config::ValidatedConfig;
 use portolan_daemon::CheckFinding;
 use portolan_daemon::ConfigOrigin;
 use portolan_daemon::LoadError;
 use portolan_daemon::ServerOptions;
 use portolan_daemon::WOULD_NOT_START;
+use portolan_daemon::block_key;
 use portolan_daemon::check;
-use portolan_daemon::format_stages;
 use portolan_daemon::redact;
 use serde_json::Value;
 use serde_json::json;
@@ -74,6 +76,51 @@ fn print_report(
         }
         Err(error) => print_error(&error.to_string()),
     }
+}
+
+/// Formats the stages of each server block in the order in which they run, followed by its other
+/// directives.
+fn format_stages(config: &ValidatedConfig) -> String {
+    let mut text = String::new();
+    for block in &config.blocks {
+        let keys: Vec<String> = block
+            .value
+            .keys
+            .iter()
+            .flat_map(|key| {
+                key.value
+                    .zones
+                    .iter()
+                    .map(|zone| block_key(key.scheme.as_str(), zone, key.port))
+            })
+            .collect();
+        // Writing to a string does not fail.
+        let _ = writeln!(text, "\n{} ({})", keys.join(" "), block.position);
+        for (index, stage) in block.value.stages().iter().enumerate() {
+            let suffix = if stage.reached {
+                ""
+            } else {
+                "  (never reached)"
+            };
+            let note = if stage.note.is_empty() { "" } else { "  - " };
+            let _ = writeln!(
+                text,
+                "  {}. {:<18} {}{note}{}{suffix}",
+                index + 1,
+                stage.name,
+                stage.position,
+                stage.note,
+            );
+        }
+        let settings = block.value.settings();
+        if !settings.is_empty() {
+            text.push_str("  Other directives:\n");
+        }
+        for (name, position) in settings {
+            let _ = writeln!(text, "     {name:<18} {position}");
+        }
+    }
+    text
 }
 
 /// Formats findings as a JSON array with one object per line.

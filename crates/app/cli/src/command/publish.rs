@@ -220,7 +220,7 @@ mod tests {
                 name: "app.example.org.".to_owned(),
                 state: "manual".to_owned(),
                 since: "2026-01-01T00:00:00Z".to_owned(),
-                why: Some("somebody has made it".to_owned()),
+                why: Some("it was created manually".to_owned()),
                 sources: vec!["container app".to_owned()],
             }],
         };
@@ -230,7 +230,7 @@ mod tests {
                 "rfc2136 in example.org.: failing, last synchronized at 2026-01-01T00:00:00Z",
                 "  no answer within 10s",
                 "  app.example.org.  manual since 2026-01-01T00:00:00Z  container app",
-                "    somebody has made it",
+                "    it was created manually",
             ]
         );
     }

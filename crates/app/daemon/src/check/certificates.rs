@@ -23,10 +23,10 @@ pub(super) fn warnings(directive: &Tls) -> Vec<String> {
         warnings.push(format!("the server would not start here: {error:#}"));
     }
     let mut certificates = Vec::new();
-    let origins = directive.certificates.iter().map(tls::origin);
+    let origins = directive.certificates.iter();
     // An operator who configures `self` knows that the certificate is not trusted.
-    for origin in origins.filter(|origin| *origin != CertificateSource::SelfSigned) {
-        let (store, errors) = CertificateStore::load(origin);
+    for origin in origins.filter(|origin| **origin != CertificateSource::SelfSigned) {
+        let (store, errors) = CertificateStore::load(origin.clone());
         warnings.extend(
             errors
                 .iter()
