@@ -94,3 +94,6 @@ fn service_name(qname: &Name, transport: Transport) -> Option<Name> {
     };
     Name::from_wire(&[label, qname.as_wire()].concat()).ok()
 }
+
+#[cfg(test)]
+mod tests;
