@@ -17,7 +17,6 @@ use portolan_server::Server;
 use portolan_telemetry::admin::AccessPolicy;
 
 use crate::addresses;
-use crate::translate;
 
 /// The console's access rules from the active configuration. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -52,7 +51,7 @@ impl ConsoleAccess {
         let allowed = console.and_then(|console| console.allow_from.as_ref());
         let token = console.and_then(|console| console.token.clone());
         self.0.store(Arc::new(ConsoleAccessRules {
-            clients: translate::clients(allowed, neighbors),
+            clients: AllowedClients::new(allowed, neighbors),
             acls: config
                 .blocks
                 .iter()

@@ -7,25 +7,23 @@ mod certificates;
 mod finding;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use anyhow::Context as _;
 use portolan_authority::dnssec;
 use portolan_authority::file;
 use portolan_config::ConfigWarning;
-use portolan_config::ForwardStanza;
 use portolan_config::LoadedConfig;
 use portolan_config::Scheme;
 use portolan_config::SourcePosition;
-use portolan_config::Upstream;
 use portolan_config::ValidatedConfig;
 use portolan_server::bind;
+use portolan_forward::ForwardConfig;
+use portolan_forward::UpstreamConfig;
 use prometheus::Registry;
 
 pub use self::finding::CheckFinding;
 use crate::bindings;
 use crate::source::SourceDirectives;
-use crate::translate;
 
 /// The message for a configuration that is invalid only in this environment.
 pub const WOULD_NOT_START: &str = "the server would not start here";
@@ -101,8 +99,7 @@ fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Erro
             }
         }
         for forward in &block.forward {
-            let read = translate::forward(forward, Default::default()).map(drop);
-            if let Err(error) = read.and_then(|()| open_certificates(forward)) {
+            if let Err(error) = check_forward(forward) {
                 refused.push((forward.position.clone(), error));
             }
         }
@@ -111,9 +108,9 @@ fn startup_errors(config: &ValidatedConfig) -> Vec<(SourcePosition, anyhow::Erro
 }
 
 /// Returns a warning for each `resolv.conf` file of `forward` that cannot be opened.
-fn unreadable_upstreams(forward: &ForwardStanza) -> impl Iterator<Item = String> {
-    forward.to.iter().filter_map(|upstream| {
-        let Upstream::ResolvConf(path) = upstream else {
+fn unreadable_upstreams(forward: &ForwardConfig) -> impl Iterator<Item = String> {
+    forward.upstreams.iter().filter_map(|upstream| {
+        let UpstreamConfig::File(path) = upstream else {
             return None;
         };
         let error = portolan_text::file::open(path).err()?;
@@ -124,13 +121,16 @@ fn unreadable_upstreams(forward: &ForwardStanza) -> impl Iterator<Item = String>
     })
 }
 
-/// Checks that the TLS files of a `forward` directive can be opened.
-fn open_certificates(forward: &ForwardStanza) -> anyhow::Result<()> {
-    let Some(files) = &forward.tls else {
-        return Ok(());
-    };
+/// Checks that the interfaces of a `forward` directive exist and its TLS files can be opened.
+fn check_forward(forward: &ForwardConfig) -> anyhow::Result<()> {
+    for upstream in &forward.upstreams {
+        if let UpstreamConfig::Scoped { interface, .. } = upstream {
+            portolan_forward::interface_index(interface)?;
+        }
+    }
+    let files = &forward.tls;
     let identity = files.identity.iter().flat_map(|(cert, key)| [cert, key]);
-    for path in identity.chain(&files.authority).map(Path::new) {
+    for path in identity.chain(&files.authority) {
         portolan_text::file::open(path).with_context(|| format!("tls: {}", path.display()))?;
     }
     Ok(())

@@ -14,6 +14,7 @@ mod lifetime;
 mod memory;
 mod names;
 mod peek;
+pub mod setup;
 mod store;
 
 use std::sync::Arc;

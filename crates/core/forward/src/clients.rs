@@ -8,6 +8,18 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use ipnet::IpNet;
 
+/// An `allow_from` property: the clients that may use the upstreams or the console.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AllowFrom {
+    /// Every client. For `forward`, this is an open resolver unless something else restricts
+    /// access.
+    Any,
+    /// Clients within these networks.
+    Networks(Vec<IpNet>),
+    /// Clients within these networks, in addition to the default local clients.
+    Local(Vec<IpNet>),
+}
+
 /// The client address ranges that may use a forwarder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AllowedClients {
@@ -33,6 +45,25 @@ pub struct HostInterfaceAddress {
 }
 
 impl AllowedClients {
+    /// Returns the clients that an `allow_from` property admits. The default is this host and its
+    /// local networks.
+    pub fn new(allow_from: Option<&AllowFrom>, neighbors: NeighborNetworks) -> Self {
+        match allow_from {
+            None => Self::local(neighbors),
+            Some(AllowFrom::Local(networks)) => {
+                let mut clients = Self::local(neighbors);
+                clients.extend(networks.iter().copied());
+                clients
+            }
+            Some(AllowFrom::Networks(networks)) => networks.iter().copied().collect(),
+            Some(AllowFrom::Any) => {
+                let everywhere = [IpAddr::from([0_u8; 4]), IpAddr::from([0_u8; 16])];
+                let all = everywhere.iter().filter_map(|ip| IpNet::new(*ip, 0).ok());
+                all.collect()
+            }
+        }
+    }
+
     /// Returns whether `client` is allowed. An IPv4-mapped IPv6 address is treated as the IPv4
     /// address.
     pub fn contains(&self, client: IpAddr) -> bool {

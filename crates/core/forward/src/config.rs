@@ -1,6 +1,7 @@
 //! The configuration of one `forward` stanza.
 
 use std::net::IpAddr;
+use std::net::Ipv6Addr;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 
-use crate::AllowedClients;
+use crate::clients::AllowFrom;
 
 /// Maximum number of upstreams in one stanza.
 pub const MAX_UPSTREAMS: usize = 15;
@@ -28,12 +29,12 @@ pub enum SelectionPolicy {
     Fastest,
 }
 
-/// The configuration of one `forward` stanza.
-#[derive(Clone, Debug, PartialEq)]
+/// The settings of one `forward` directive. If a block has several, they are tried in file order.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardConfig {
-    /// The zones whose names are forwarded. Default: the root.
-    pub from: Vec<Name>,
-    /// The zones whose names are not forwarded, unless the name itself is listed in `from`.
+    /// The zone whose names are forwarded. Default: the root.
+    pub from: Name,
+    /// The zones whose names are not forwarded, unless the name is `from` itself.
     pub except: Vec<Name>,
     /// The upstreams, which must expand to between 1 and [`MAX_UPSTREAMS`] addresses.
     pub upstreams: Vec<UpstreamConfig>,
@@ -88,8 +89,8 @@ pub struct ForwardConfig {
     pub source_address: Option<IpAddr>,
     /// The servers that resolve the host names of upstreams. Default: those of the system.
     pub resolver: Vec<SocketAddr>,
-    /// The clients that may use the stanza. Default: [`AllowedClients::default`].
-    pub allow_from: AllowedClients,
+    /// The clients that may use the stanza. Default: those on local networks.
+    pub allow_from: Option<AllowFrom>,
 }
 
 /// The configuration of one upstream.
@@ -97,6 +98,15 @@ pub struct ForwardConfig {
 pub enum UpstreamConfig {
     /// An IP address and port.
     Addr(SocketAddr),
+    /// An IPv6 address with a zone (RFC 4007 §11), which is looked up when the stanza is built.
+    Scoped {
+        /// The address, usually link-local.
+        address: Ipv6Addr,
+        /// The name or index of the network interface.
+        interface: String,
+        /// The port number.
+        port: u16,
+    },
     /// The `nameserver` lines of a file in the format of resolv.conf(5). The file is watched: a
     /// change takes effect within [`crate::stanza::resolv_conf::CHECK_INTERVAL`].
     File(PathBuf),
@@ -165,10 +175,25 @@ pub struct HealthCheckConfig {
     pub strict: bool,
 }
 
+impl ForwardConfig {
+    /// Returns whether this directive forwards `name`.
+    pub fn covers(&self, name: &Name) -> bool {
+        let excepted = |zone: &Name| name.is_within(zone) && *name != self.from;
+        name.is_within(&self.from) && !self.except.iter().any(excepted)
+    }
+}
+
+impl UpstreamConfig {
+    /// Returns whether the upstream is queried over TLS or HTTPS.
+    pub fn is_encrypted(&self) -> bool {
+        matches!(self, Self::Encrypted { .. })
+    }
+}
+
 impl Default for ForwardConfig {
     fn default() -> Self {
         Self {
-            from: vec![Name::root()],
+            from: Name::root(),
             except: Vec::new(),
             upstreams: Vec::new(),
             policy: SelectionPolicy::Random,
@@ -192,7 +217,7 @@ impl Default for ForwardConfig {
             failover: Vec::new(),
             source_address: None,
             resolver: Vec::new(),
-            allow_from: AllowedClients::default(),
+            allow_from: None,
         }
     }
 }

@@ -9,6 +9,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::ForwardFamilies;
 use crate::SocketBudget;
+use crate::clients::NeighborNetworks;
 use crate::sockets::SocketRegistry;
 
 /// The default limit on queries waiting for upstreams, each of which uses about 10 kB. See
@@ -39,6 +40,8 @@ pub struct ForwardContext {
     pub(crate) loop_checks: Arc<Semaphore>,
     /// The UDP sockets that are open to upstreams.
     pub(crate) sockets: SocketRegistry,
+    /// This host's local networks, whose clients may use the upstreams by default.
+    pub(crate) neighbors: NeighborNetworks,
 }
 
 impl ForwardContext {
@@ -54,6 +57,7 @@ impl ForwardContext {
             max_in_flight: MAX_IN_FLIGHT,
             loop_checks: Arc::new(Semaphore::new(MAX_LOOP_CHECKS)),
             sockets: SocketRegistry::default(),
+            neighbors: NeighborNetworks::default(),
         }
     }
 
@@ -67,6 +71,12 @@ impl ForwardContext {
     /// Keeps idle sockets for reuse, within `budget`.
     pub fn with_socket_budget(mut self, budget: SocketBudget) -> Self {
         self.sockets = SocketRegistry::new(budget);
+        self
+    }
+
+    /// Sets this host's local networks, which `allow_from local` admits.
+    pub fn with_neighbors(mut self, neighbors: NeighborNetworks) -> Self {
+        self.neighbors = neighbors;
         self
     }
 

@@ -18,6 +18,8 @@
 //! ([`stanza::policy`]), when to probe an upstream ([`upstream::health`]), and what to cache for
 //! how long ([`cache`]). The code around them only does I/O.
 //!
+//! [`forward_setup`] and [`cache_setup`] parse the two directives.
+//!
 //! The crate does not listen for clients and does not know local names. It looks at a client only
 //! to check the address ranges that a stanza serves.
 
@@ -50,6 +52,8 @@ pub use cache::PrefetchConfig;
 pub use cache::ResponseCache;
 pub use cache::ServeStaleConfig;
 pub use cache::StaleMode;
+pub use cache::setup as cache_setup;
+pub use clients::AllowFrom;
 pub use clients::AllowedClients;
 pub use clients::HostInterfaceAddress;
 pub use clients::NeighborNetworks;
@@ -79,5 +83,7 @@ pub use stanza::ForwardStanza;
 pub use stanza::error::StanzaBuildError;
 pub use stanza::maintenance::PreviousStanzas;
 pub use stanza::maintenance::UnstartedStanza;
+pub use stanza::origin::interface_index;
 pub use stanza::race::TOTAL_BUDGET;
+pub use stanza::setup as forward_setup;
 pub use upstream::state::UpstreamStatus;

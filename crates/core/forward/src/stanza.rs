@@ -5,11 +5,12 @@ mod hedge;
 mod lookup;
 pub(crate) mod maintenance;
 mod monitor;
-mod origin;
+pub(crate) mod origin;
 pub(crate) mod policy;
 pub(crate) mod race;
 mod refusals;
 pub(crate) mod resolv_conf;
+pub mod setup;
 mod upstreams;
 
 use std::net::IpAddr;
@@ -40,6 +41,7 @@ use crate::Question;
 use crate::StanzaBuildError;
 use crate::Transport;
 use crate::UpstreamStatus;
+use crate::clients::AllowedClients;
 use crate::problems::UpstreamOutage;
 use crate::special_use::SpecialUseKind;
 use crate::stanza::hedge::HedgeBudget;
@@ -71,6 +73,7 @@ use crate::upstream::udp::StartedExchange;
 #[derive(Debug)]
 pub struct ForwardStanza {
     config: ForwardConfig,
+    clients: AllowedClients,
     /// The settings that the stanza's upstreams share.
     settings: Arc<UpstreamSettings>,
     /// The zones of the server block.
@@ -181,6 +184,7 @@ impl ForwardStanza {
         ));
         let upstreams = upstreams(&targets, &[], &settings, context);
         let forward = Arc::new(Self {
+            clients: AllowedClients::new(config.allow_from.as_ref(), context.neighbors.clone()),
             config,
             settings,
             zones,
@@ -203,13 +207,9 @@ impl ForwardStanza {
         let excepted = || {
             // A zone that is in both lists is forwarded.
             self.config.except.iter().any(|zone| qname.is_within(zone))
-                && !self
-                    .config
-                    .from
-                    .iter()
-                    .any(|zone| qname.as_wire() == zone.as_wire())
+                && qname.as_wire() != self.config.from.as_wire()
         };
-        self.config.from.iter().any(|zone| qname.is_within(zone)) && !excepted()
+        qname.is_within(&self.config.from) && !excepted()
     }
 
     /// Returns whether a special-use name that this stanza matches is forwarded anyway.
@@ -223,7 +223,9 @@ impl ForwardStanza {
     /// contains it.
     fn forwards_explicitly(&self, qname: &Qname) -> bool {
         let has_it = |zone: &Name| !zone.is_root() && qname.is_within(zone);
-        self.config.forward_special_names || self.config.from.iter().chain(&*self.zones).any(has_it)
+        self.config.forward_special_names
+            || has_it(&self.config.from)
+            || self.zones.iter().any(has_it)
     }
 
     /// Returns the upstreams that may be queried for `qname`.
@@ -236,7 +238,7 @@ impl ForwardStanza {
 
     /// Returns whether `client` may use this stanza.
     pub fn allows(&self, client: IpAddr) -> bool {
-        self.config.allow_from.contains(client)
+        self.clients.contains(client)
     }
 
     /// Records that a client was refused.
@@ -252,9 +254,9 @@ impl ForwardStanza {
         self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the configuration that the stanza was built with.
-    pub fn config(&self) -> &ForwardConfig {
-        &self.config
+    /// Returns the `allow_from` line that would admit `client`.
+    pub fn remedy(&self, client: IpAddr) -> String {
+        self.clients.remedy(client)
     }
 
     /// Returns whether `address` is the address of an upstream.
@@ -551,16 +553,12 @@ fn upstreams(
 const MAX_SCOPE: usize = 64;
 
 /// Returns the zones that are within both those of a stanza and those of its block.
-fn scope(from: &[Name], block: &[Name]) -> Vec<Name> {
-    let mut scope = Vec::new();
-    for own in from {
-        let inner = block.iter().filter(|zone| zone.is_within(own));
-        match block.iter().any(|zone| own.is_within(zone)) || inner.clone().next().is_none() {
-            true => scope.push(own.clone()),
-            false => scope.extend(inner.take(MAX_SCOPE).cloned()),
-        }
+fn scope(from: &Name, block: &[Name]) -> Vec<Name> {
+    let inner = block.iter().filter(|zone| zone.is_within(from));
+    match block.iter().any(|zone| from.is_within(zone)) || inner.clone().next().is_none() {
+        true => vec![from.clone()],
+        false => inner.take(MAX_SCOPE).cloned().collect(),
     }
-    scope
 }
 
 #[cfg(test)]

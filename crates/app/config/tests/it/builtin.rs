@@ -71,7 +71,7 @@ fn the_builtin_configuration_is_the_example() {
     assert_eq!(docker.labels, ["coredns.host.name", "joyride.host.name"]);
     assert_eq!(docker.ttl, 60);
     let forward = block.forward.first().expect("forward");
-    assert_eq!(forward.to.len(), 2);
+    assert_eq!(forward.upstreams.len(), 2);
     assert_eq!(block.cache.as_ref().expect("cache").success.max_ttl, 300);
     assert_eq!(
         block.health.as_ref().expect("health").address.to_string(),

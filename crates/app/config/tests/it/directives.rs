@@ -6,8 +6,8 @@ use std::time::Duration;
 use portolan_config::ReadyMonitor;
 use portolan_config::ReportLevel;
 use portolan_config::ResponseClass;
-use portolan_config::StaleRefresh;
 use portolan_config::UnknownAction;
+use portolan_forward::StaleMode;
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;
@@ -487,6 +487,7 @@ fn cache_reads_prefetch_and_stale() {
     let prefetch = stanza("cache { prefetch 3 }")
         .cache
         .expect("cache")
+        .value
         .prefetch;
     let prefetch = prefetch.expect("prefetch");
     assert_eq!(
@@ -499,28 +500,28 @@ fn cache_reads_prefetch_and_stale() {
     );
     let none = stanza("cache { prefetch 0 }").cache.expect("cache");
     assert_eq!(none.prefetch, None, "as in CoreDNS");
-    let stale = |text: &str| stanza(text).cache.expect("cache").serve_stale;
+    let stale = |text: &str| stanza(text).cache.expect("cache").value.serve_stale;
     let plain = stale("cache { serve_stale }").expect("serve_stale");
     assert_eq!(
-        (plain.window.as_secs(), plain.refresh, plain.ttl),
-        (3600, StaleRefresh::Immediate, None)
+        (plain.duration.as_secs(), plain.mode, plain.reply_ttl),
+        (3600, StaleMode::Immediate, None)
     );
     let auto = stale("cache { serve_stale 1h immediate auto 30s }").expect("serve_stale");
     assert_eq!(
-        (auto.ttl, auto.recheck),
-        (None, Some(Duration::from_secs(30)))
+        (auto.reply_ttl, auto.recheck),
+        (None, Duration::from_secs(30))
     );
     let verify =
         stale("cache { serve_stale 2h verify 100ms 30s 1m ; serve_stale_policy Prefer_Positive }");
     let verify = verify.expect("serve_stale");
-    let timeout = Some(Duration::from_millis(100));
+    let timeout = Duration::from_millis(100);
     assert_eq!(
-        (verify.refresh, verify.ttl),
-        (StaleRefresh::Verify { timeout }, Some(30))
+        (verify.mode, verify.reply_ttl),
+        (StaleMode::Verify { timeout }, Some(30))
     );
     assert_eq!(
         (verify.recheck, verify.prefer_positive),
-        (Some(Duration::from_secs(60)), true)
+        (Duration::from_secs(60), true)
     );
     assert!(stale("cache { serve_stale 0 }").is_none());
     assert_warned(

@@ -454,7 +454,7 @@ fn variables_expand_in_keys_directive_names_and_arguments() {
     let loaded = load_with(text, &[("ZONES", "example.org example.net")]).expect("accepted");
     let block = loaded.config.blocks.first().expect("a block");
     assert_eq!(block.zones().count(), 2);
-    assert_eq!(block.forward.first().expect("a forward").to.len(), 2);
+    assert_eq!(block.forward.first().expect("a forward").upstreams.len(), 2);
     assert!(block.basic.whoami.is_some());
 }
 

@@ -192,7 +192,7 @@ fn variable_references_are_expanded_before_parsing() -> Result<(), String> {
         let forwards = config.blocks.first().map(|block| &block.value.forward);
         let upstreams = forwards
             .and_then(|all| all.first())
-            .map_or(0, |forward| forward.value.to.len());
+            .map_or(0, |forward| forward.value.upstreams.len());
         assert_eq!(upstreams, expected, "{text}");
     }
     Ok(())

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use portolan_config::AllowFrom;
-use portolan_config::DohMethod;
-use portolan_config::ForwardPolicy;
-use portolan_config::Upstream;
-use portolan_config::UpstreamHost;
+use portolan_forward::AllowFrom;
+use portolan_forward::DohMethod;
+use portolan_forward::SelectionPolicy;
+use portolan_forward::UpstreamConfig;
 use portolan_proto::Rcode;
 
 use crate::support::assert_refused;
@@ -181,7 +180,10 @@ fn invalid_stanzas_are_rejected() {
 fn encrypted_upstreams_are_read() {
     for text in ENCRYPTED {
         let stanza = stanza(text).forward.remove(0);
-        assert!(stanza.to.iter().any(Upstream::is_encrypted), "{text}");
+        assert!(
+            stanza.upstreams.iter().any(UpstreamConfig::is_encrypted),
+            "{text}"
+        );
     }
 }
 
@@ -192,12 +194,12 @@ fn a_stanza_has_coredns_defaults() {
     assert_eq!(forward.expire, Duration::from_secs(10));
     assert_eq!(forward.read_timeout, Duration::from_secs(2));
     assert_eq!((forward.max_fails, forward.max_connect_attempts), (2, None));
-    assert_eq!(forward.policy, ForwardPolicy::Random);
+    assert_eq!(forward.policy, SelectionPolicy::Random);
     assert_eq!(forward.health_check.interval, Duration::from_millis(500));
-    assert!(forward.health_check.recursion_desired && forward.health_check.qname.is_root());
+    assert!(!forward.health_check.no_rec && forward.health_check.domain.is_root());
     assert_eq!(
         (forward.max_concurrent, forward.allow_from.clone()),
-        (None, None)
+        (0, None)
     );
 }
 
@@ -214,29 +216,27 @@ fn every_property_is_kept() {
     );
     let forward = forward.forward.first().expect("a stanza");
     assert_eq!(
-        (forward.from.to_string().as_str(), forward.to.len()),
+        (forward.from.to_string().as_str(), forward.upstreams.len()),
         ("example.org.", 4)
     );
     assert_eq!(forward.except.len(), 2);
-    assert!(forward.force_tcp && forward.prefer_udp && forward.next_on_nodata && forward.failfast);
+    assert!(
+        forward.force_tcp
+            && forward.prefer_udp
+            && forward.next_on_nodata
+            && forward.failfast_all_unhealthy_upstreams
+    );
     assert_eq!(forward.max_age, Some(Duration::from_secs(60)));
     assert_eq!(
-        (forward.max_idle_connections, forward.max_connect_attempts),
-        (Some(5), Some(0))
+        (forward.max_idle_conns, forward.max_connect_attempts),
+        (5, Some(0))
     );
-    assert_eq!(forward.policy, ForwardPolicy::Sequential);
-    assert!(!forward.health_check.recursion_desired);
-    assert_eq!(
-        forward.next.iter().copied().collect::<Vec<_>>(),
-        [Rcode::SERVFAIL, Rcode::NXDOMAIN]
-    );
+    assert_eq!(forward.policy, SelectionPolicy::Sequential);
+    assert!(forward.health_check.no_rec);
+    assert_eq!(forward.next, [Rcode::SERVFAIL, Rcode::NXDOMAIN]);
     assert_eq!(forward.doh_method, DohMethod::Get);
     assert_eq!(
-        forward
-            .resolvers
-            .first()
-            .map(ToString::to_string)
-            .as_deref(),
+        forward.resolver.first().map(ToString::to_string).as_deref(),
         Some("192.0.2.8:53")
     );
     let Some(AllowFrom::Networks(networks)) = &forward.allow_from else {
@@ -251,12 +251,14 @@ fn upstreams_keep_their_kind() {
     let forward = stanza("forward . dns.example.net ./resolv.conf")
         .forward
         .remove(0);
-    let [Upstream::Server(server), Upstream::ResolvConf(path)] = forward.to.as_slice() else {
+    let [
+        UpstreamConfig::Hostname { host, .. },
+        UpstreamConfig::File(path),
+    ] = forward.upstreams.as_slice()
+    else {
         panic!("{forward:?}")
     };
-    assert!(
-        matches!(&server.host, UpstreamHost::Hostname(name) if name.to_string() == "dns.example.net.")
-    );
+    assert_eq!(host, "dns.example.net");
     assert_eq!(path, std::path::Path::new("./resolv.conf"));
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_config::ForwardPolicy;
+use portolan_forward::SelectionPolicy;
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;
@@ -88,8 +88,8 @@ fn proxy_is_read_as_forward_with_a_warning() {
                 protocol dns force_tcp ; except a.org ; health_check /health:8080 }";
     let block = stanza(text);
     let forward = &block.forward.first().expect("a forward").value;
-    assert_eq!(forward.to.len(), 2);
-    assert_eq!(forward.policy, ForwardPolicy::Sequential);
+    assert_eq!(forward.upstreams.len(), 2);
+    assert_eq!(forward.policy, SelectionPolicy::Sequential);
     assert!(forward.force_tcp && forward.max_fails == 1 && forward.except.len() == 1);
     let expected = [
         "Corefile:2:1 - Warning: 'proxy' is read as 'forward', its successor: write 'forward . 192.0.2.1",

@@ -70,7 +70,7 @@ fn relative_paths_are_resolved_against_root() {
     assert_eq!(found, ["/nowhere/a", "/b", "/nowhere/c"].map(Path::new));
     let hosts = block.hosts.as_ref().expect("hosts");
     assert_eq!(hosts.files, [Path::new("/nowhere/hosts")]);
-    let tls = block.forward[0].tls.as_ref().expect("tls");
+    let tls = &block.forward[0].tls;
     assert_eq!(tls.authority.as_deref(), Some(Path::new("/nowhere/d")));
 }
 

@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_config as config;
 use portolan_config::ServerBlock;
+use portolan_corefile::location::ConfigLocation;
 use portolan_forward as forward;
 use portolan_proto::Name;
 use tokio_util::sync::CancellationToken;
 
 use crate::services::SharedServices;
-use crate::translate;
-use portolan_corefile::location::ConfigLocation;
 
 /// The caches of a generation, by the zones of their server blocks.
 #[derive(Default)]
@@ -30,9 +28,9 @@ struct CacheIdentity {
     zones: Arc<[Name]>,
     /// The view of the server block, or an empty string.
     view: String,
-    directive: config::CacheSettings,
+    directive: forward::CacheConfig,
     /// The `forward` directives that fill the cache.
-    forwards: Vec<config::ForwardStanza>,
+    forwards: Vec<forward::ForwardConfig>,
 }
 
 impl RetainedCaches {
@@ -84,12 +82,12 @@ pub(super) async fn resolver(
         )
         .with_max_in_flight(parts.pending)
         .with_socket_budget(parts.socket_budget.clone())
+        .with_neighbors(parts.sources.network.neighbors())
     };
     let mut stanzas = Vec::new();
     for directive in &block.forward {
         let location = ConfigLocation::directive("forward", directive);
-        let config = translate::forward(&directive.value, parts.sources.network.neighbors())
-            .with_context(|| location.to_string())?;
+        let config = directive.value.clone();
         let (zones, forward_context) = (Arc::clone(&zones), context.clone());
         let building = parts.queries.spawn(async move {
             forward::ForwardStanza::prepare(zones, config, &forward_context).await
@@ -131,5 +129,5 @@ fn cache(
         zones: zones.join(","),
         view: key.view.clone(),
     };
-    forward::ResponseCache::new(translate::cache(&key.directive), &labels, context)
+    forward::ResponseCache::new(key.directive.clone(), &labels, context)
 }

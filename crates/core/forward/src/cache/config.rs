@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-/// The configuration of a response cache.
-#[derive(Clone, Debug, PartialEq)]
+/// The settings of a `cache` directive.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CacheConfig {
-    /// The zones whose names are cached. Default: the root.
+    /// The zones whose names are cached. The directive defaults to those of its block.
     pub zones: Vec<Name>,
     /// The limits for positive answers. Default: 9,984 entries, with TTLs from 5 s to 3600 s.
     pub success: CacheStoreConfig,
@@ -29,6 +29,8 @@ pub struct CacheConfig {
     pub disable_denial: Vec<Name>,
     /// Whether cached answers keep their original TTLs instead of counting down. Default: false.
     pub keepttl: bool,
+    /// Whether a reload empties the cache even if its settings are unchanged. Default: false.
+    pub flush_on_reload: bool,
 }
 
 /// The capacity and TTL limits of the cache's positive or negative store.
@@ -150,6 +152,7 @@ impl Default for CacheConfig {
             disable_success: Vec::new(),
             disable_denial: Vec::new(),
             keepttl: false,
+            flush_on_reload: false,
         }
     }
 }

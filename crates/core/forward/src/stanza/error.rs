@@ -14,6 +14,9 @@ pub enum StanzaBuildError {
     /// There are too many upstreams.
     #[error("more than {MAX_UPSTREAMS} TOs configured: {0}")]
     TooManyUpstreams(usize),
+    /// An upstream's address names a network interface that does not exist.
+    #[error("no interface {0:?}")]
+    NoInterface(String, #[source] nix::Error),
     /// An upstream's TLS server name is not valid.
     #[error("not a valid TLS server name: {0}")]
     ServerName(String),

@@ -189,7 +189,7 @@ fn inherit(
         for origin in &mut *origins {
             origin.inherit(&old.origins.load());
         }
-        if old.config.allow_from == forward.config.allow_from {
+        if old.clients == forward.clients {
             let refusals = old.refusals().clone();
             *forward.refusals() = refusals;
         }
@@ -290,7 +290,7 @@ mod tests {
         let families = ForwardFamilies::register(&Registry::new()).unwrap();
         let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
         let config = ForwardConfig {
-            from: vec![from.parse().unwrap()],
+            from: from.parse().unwrap(),
             upstreams: upstreams
                 .iter()
                 .copied()

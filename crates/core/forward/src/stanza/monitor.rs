@@ -187,7 +187,7 @@ impl ProblemMonitor {
             refusals.verdict(now)
         };
         let problem = verdict.map(|(client, are_all)| {
-            let line = stanza.config.allow_from.remedy(client);
+            let line = stanza.remedy(client);
             self.scoped(problems::clients_refused(
                 &self.zones,
                 are_all,

@@ -2,9 +2,11 @@
 
 use std::net::IpAddr;
 use std::net::SocketAddr;
+use std::net::SocketAddrV6;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use nix::net::if_::if_nametoindex;
 use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
@@ -234,6 +236,14 @@ pub(crate) async fn origins(
     for upstream in &config.upstreams {
         origins.push(match upstream {
             UpstreamConfig::Addr(addr) => UpstreamSource::Fixed(UpstreamTarget::plain(*addr)),
+            UpstreamConfig::Scoped {
+                address,
+                interface,
+                port,
+            } => {
+                let addr = SocketAddrV6::new(*address, *port, 0, interface_index(interface)?);
+                UpstreamSource::Fixed(UpstreamTarget::plain(addr.into()))
+            }
             UpstreamConfig::File(path) => {
                 UpstreamSource::File(ResolvConfFile::open(path.clone()).await)
             }
@@ -276,6 +286,16 @@ pub(crate) async fn origins(
         });
     }
     Ok(origins)
+}
+
+/// Returns the index of a network interface that is given by index or by name.
+///
+/// # Errors
+///
+/// Fails if there is no interface of that name.
+pub fn interface_index(interface: &str) -> Result<u32, StanzaBuildError> {
+    let index = interface.parse().or_else(|_| if_nametoindex(interface));
+    index.map_err(|error| StanzaBuildError::NoInterface(interface.to_owned(), error))
 }
 
 /// Returns the targets of all sources, in order.

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use portolan_forward::AllowFrom;
 use portolan_forward::ForwardConfig;
 use portolan_forward::ForwardStanza;
 use portolan_forward::MAX_UPSTREAMS;
@@ -575,11 +576,13 @@ async fn queries_above_the_process_wide_limit_are_refused() {
 #[tokio::test]
 async fn names_are_claimed_by_from_and_except() {
     let upstream = FakeUpstream::answering().await.unwrap();
-    let setup = ResolverFixture::new(&[&upstream], |config| {
-        config.from = vec!["example".parse().unwrap(), "org".parse().unwrap()];
-        config.except = vec!["b.example".parse().unwrap(), "org".parse().unwrap()];
-    })
-    .await;
+    let configs = ["example", "org"].map(|from| {
+        config(&[&upstream], |config| {
+            config.from = from.parse().unwrap();
+            config.except = vec!["b.example".parse().unwrap(), "org".parse().unwrap()];
+        })
+    });
+    let setup = ResolverFixture::with_stanzas(None, &configs).await;
     for (name, expected) in [
         ("example", true),
         ("a.example", true),
@@ -622,7 +625,7 @@ async fn only_private_clients_are_allowed_by_default() {
         assert_eq!(allowed, expected, "{client}");
     }
     let setup = ResolverFixture::new(&[&upstream], |config| {
-        config.allow_from = ["192.0.2.0/24".parse().unwrap()].into_iter().collect();
+        config.allow_from = Some(AllowFrom::Networks(vec!["192.0.2.0/24".parse().unwrap()]));
     })
     .await;
     assert!(setup.resolver.allows(&qname, "192.0.2.1".parse().unwrap()));
@@ -707,7 +710,7 @@ async fn stanzas_are_tried_in_order() {
         None,
         &[
             config(&[&first], |config| {
-                config.from = vec!["example".parse().unwrap()];
+                config.from = "example".parse().unwrap();
             }),
             config(&[&second], |_| {}),
         ],

@@ -55,7 +55,7 @@ async fn a_special_use_zone_listed_in_from_is_forwarded() {
     let setup = ResolverFixture::with_stanzas(
         None,
         &[
-            config(&[&upstream], |config| config.from = vec![zone]),
+            config(&[&upstream], |config| config.from = zone),
             config(&[&upstream], |_| {}),
         ],
     )

@@ -58,7 +58,7 @@ impl RefusedClientLog {
         };
         stanza.refused(client);
         if is_new {
-            let remedy = stanza.config().allow_from.remedy(client);
+            let remedy = stanza.remedy(client);
             tracing::info!(
                 plugin = "forward",
                 %client,

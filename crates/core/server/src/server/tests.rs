@@ -10,7 +10,6 @@ use std::sync::atomic::Ordering;
 
 use portolan_forward::UpstreamConfig;
 use portolan_proto::Message;
-use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Rdata;
 use portolan_proto::Rtype;
@@ -68,7 +67,6 @@ fn silent_upstream_block_with(
         )
     };
     let config = portolan_forward::ForwardConfig {
-        from: vec![Name::root()],
         upstreams: vec![UpstreamConfig::Addr(upstream.local_addr().unwrap())],
         prefer_udp,
         ..Default::default()

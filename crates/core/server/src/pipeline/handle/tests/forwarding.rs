@@ -39,7 +39,9 @@ pub(super) async fn resolver(
     let context = ForwardContext::new(TaskTracker::new(), CancellationToken::new(), families);
     let config = ForwardConfig {
         upstreams: vec![UpstreamConfig::Addr(upstream.addr())],
-        allow_from: allow_from.iter().map(|net| net.parse().unwrap()).collect(),
+        allow_from: Some(portolan_forward::AllowFrom::Networks(
+            allow_from.iter().map(|net| net.parse().unwrap()).collect(),
+        )),
         ..ForwardConfig::default()
     };
     let stanza = ForwardStanza::build(config, &context).await.unwrap();

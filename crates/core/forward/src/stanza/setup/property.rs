@@ -1,19 +1,9 @@
 //! The properties of a `forward` stanza.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::Path;
 
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-
-use crate::directive::forward::AllowFrom;
-use crate::directive::forward::DohMethod;
-use crate::directive::forward::ForwardPolicy;
-use crate::directive::forward::ForwardStanza;
-use crate::directive::forward::HealthCheck;
-use crate::directive::forward::TlsFiles;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::foreign_syntax;
 use portolan_corefile::form::ArgumentFallback;
@@ -23,10 +13,21 @@ use portolan_corefile::mnemonic;
 use portolan_corefile::token::Token;
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
+use portolan_proto::Name;
+use portolan_proto::Rcode;
 
+use crate::clients::AllowFrom;
+use crate::config::DohMethod;
+use crate::config::ForwardConfig;
+use crate::config::HealthCheckConfig;
+use crate::config::SelectionPolicy;
+use crate::config::UpstreamTlsConfig;
+
+/// Parses one property. Relative paths are resolved against `root`.
 pub(super) fn read(
     words: &mut ArgumentCursor<'_>,
-    forward: &mut ForwardStanza,
+    root: &Path,
+    forward: &mut ForwardConfig,
 ) -> Result<(), ConfigError> {
     let property = words.current();
     if let Some(flag) = flag(forward, &property.text) {
@@ -44,8 +45,8 @@ pub(super) fn read(
             forward.max_age = Some(words.duration("max_age")?).filter(|age| !age.is_zero());
         }
         "max_idle_conns" => {
-            forward.max_idle_connections =
-                Some(words.count("max_idle_conns")?).filter(|count| *count > 0);
+            let count: u32 = words.count("max_idle_conns")?;
+            forward.max_idle_conns = usize::try_from(count).unwrap_or(0);
         }
         "read_timeout" => {
             forward.read_timeout = words.duration("read_timeout")?;
@@ -55,12 +56,14 @@ pub(super) fn read(
         }
         "max_fails" => forward.max_fails = words.count("max_fails")?,
         "max_connect_attempts" => {
-            forward.max_connect_attempts = Some(words.count("max_connect_attempts")?);
+            let count: u32 = words.count("max_connect_attempts")?;
+            forward.max_connect_attempts = Some(usize::try_from(count).unwrap_or(usize::MAX));
         }
         "max_concurrent" => {
             // A limit beyond 32 bits is never reached.
             let count: u64 = words.count("max_concurrent")?;
-            forward.max_concurrent = u32::try_from(count).ok().filter(|count| *count > 0);
+            forward.max_concurrent =
+                u32::try_from(count).map_or(0, |count| usize::try_from(count).unwrap_or(0));
         }
         "health_check" => forward.health_check = read_health_check(words)?,
         "policy" => forward.policy = read_policy(words)?,
@@ -72,20 +75,20 @@ pub(super) fn read(
             }
             forward.failover.extend(codes);
         }
-        _ => return read_connection_property(words, forward),
+        _ => return read_connection_property(words, root, forward),
     }
     Ok(())
 }
 
 /// Returns the field for a boolean property, or `None` if `property` is not one.
-fn flag<'f>(forward: &'f mut ForwardStanza, property: &str) -> Option<&'f mut bool> {
+fn flag<'f>(forward: &'f mut ForwardConfig, property: &str) -> Option<&'f mut bool> {
     Some(match property {
         "force_tcp" => &mut forward.force_tcp,
         "prefer_udp" => &mut forward.prefer_udp,
         "case_randomization" => &mut forward.case_randomization,
         "forward_special_names" => &mut forward.forward_special_names,
         "next_on_nodata" => &mut forward.next_on_nodata,
-        "failfast_all_unhealthy_upstreams" => &mut forward.failfast,
+        "failfast_all_unhealthy_upstreams" => &mut forward.failfast_all_unhealthy_upstreams,
         _ => return None,
     })
 }
@@ -93,11 +96,12 @@ fn flag<'f>(forward: &'f mut ForwardStanza, property: &str) -> Option<&'f mut bo
 /// Parses a property about encryption, addresses or client access.
 fn read_connection_property(
     words: &mut ArgumentCursor<'_>,
-    forward: &mut ForwardStanza,
+    root: &Path,
+    forward: &mut ForwardConfig,
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
-        "tls" => forward.tls = Some(read_tls(words)?),
-        "tls_servername" => forward.tls_server_name = Some(words.expect()?.text.clone()),
+        "tls" => read_tls(words, root, &mut forward.tls)?,
+        "tls_servername" => forward.tls.server_name = Some(words.expect()?.text.clone()),
         "doh_method" => {
             let token = words.expect()?;
             forward.doh_method = match token.text.to_ascii_uppercase().as_str() {
@@ -123,7 +127,7 @@ fn read_connection_property(
         }
         "resolver" => {
             for token in words.expect_rest()? {
-                forward.resolvers.push(read_resolver(words, token)?);
+                forward.resolver.push(read_resolver(words, token)?);
             }
         }
         "allow_from" => read_allow_from(words, &mut forward.allow_from)?,
@@ -133,20 +137,18 @@ fn read_connection_property(
 }
 
 /// Parses `DURATION [no_rec] [domain FQDN] [strict]`.
-fn read_health_check(words: &mut ArgumentCursor<'_>) -> Result<HealthCheck, ConfigError> {
-    let mut check = HealthCheck {
+fn read_health_check(words: &mut ArgumentCursor<'_>) -> Result<HealthCheckConfig, ConfigError> {
+    let mut check = HealthCheckConfig {
         interval: words.duration("health_check")?,
-        recursion_desired: true,
-        qname: Name::root(),
-        strict: false,
+        ..HealthCheckConfig::default()
     };
     while let Some(option) = words.take() {
         match option.text.as_str() {
-            "no_rec" => check.recursion_desired = false,
+            "no_rec" => check.no_rec = true,
             "strict" => check.strict = true,
             "domain" => {
                 let token = words.expect()?;
-                check.qname = Name::from_ascii_or_idn(&token.text).map_err(|error| {
+                check.domain = Name::from_ascii_or_idn(&token.text).map_err(|error| {
                     words.error(format!(
                         "health_check: invalid domain name {}: {error}",
                         token.text
@@ -163,13 +165,13 @@ fn read_health_check(words: &mut ArgumentCursor<'_>) -> Result<HealthCheck, Conf
     Ok(check)
 }
 
-fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ForwardPolicy, ConfigError> {
+fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<SelectionPolicy, ConfigError> {
     let token = words.expect()?;
     Ok(match token.text.as_str() {
-        "random" => ForwardPolicy::Random,
-        "round_robin" => ForwardPolicy::RoundRobin,
-        "sequential" => ForwardPolicy::Sequential,
-        "fastest" => ForwardPolicy::Fastest,
+        "random" => SelectionPolicy::Random,
+        "round_robin" => SelectionPolicy::RoundRobin,
+        "sequential" => SelectionPolicy::Sequential,
+        "fastest" => SelectionPolicy::Fastest,
         other => {
             return Err(words.error(format!(
                 "unknown policy '{other}' (valid: random, round_robin, sequential, fastest)"
@@ -179,7 +181,7 @@ fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<ForwardPolicy, ConfigEr
 }
 
 /// Parses `RCODE…`.
-fn read_rcodes(words: &mut ArgumentCursor<'_>) -> Result<BTreeSet<Rcode>, ConfigError> {
+fn read_rcodes(words: &mut ArgumentCursor<'_>) -> Result<Vec<Rcode>, ConfigError> {
     words
         .expect_rest()?
         .iter()
@@ -192,24 +194,20 @@ fn read_rcodes(words: &mut ArgumentCursor<'_>) -> Result<BTreeSet<Rcode>, Config
 }
 
 /// Parses `[CERT KEY] [CA]`.
-fn read_tls(words: &mut ArgumentCursor<'_>) -> Result<TlsFiles, ConfigError> {
-    let path = |token: &Token| PathBuf::from(&token.text);
-    Ok(match words.rest() {
-        [] => TlsFiles::default(),
-        [ca] => TlsFiles {
-            identity: None,
-            authority: Some(path(ca)),
-        },
-        [cert, key] => TlsFiles {
-            identity: Some((path(cert), path(key))),
-            authority: None,
-        },
-        [cert, key, ca] => TlsFiles {
-            identity: Some((path(cert), path(key))),
-            authority: Some(path(ca)),
-        },
+fn read_tls(
+    words: &mut ArgumentCursor<'_>,
+    root: &Path,
+    tls: &mut UpstreamTlsConfig,
+) -> Result<(), ConfigError> {
+    let path = |token: &Token| root.join(&token.text);
+    (tls.identity, tls.authority) = match words.rest() {
+        [] => (None, None),
+        [ca] => (None, Some(path(ca))),
+        [cert, key] => (Some((path(cert), path(key))), None),
+        [cert, key, ca] => (Some((path(cert), path(key))), Some(path(ca))),
         _ => return Err(words.argument_error()),
-    })
+    };
+    Ok(())
 }
 
 /// Parses the address of a resolver. The port defaults to 53.
@@ -229,8 +227,9 @@ fn read_resolver(words: &ArgumentCursor<'_>, token: &Token) -> Result<SocketAddr
         })
 }
 
-/// Parses `any`, `local` or `CIDR…`.
-pub(crate) fn read_allow_from(
+/// Parses the arguments of `allow_from` (`any`, `local` or `CIDR…`) and adds them to those of
+/// earlier lines.
+pub fn read_allow_from(
     words: &mut ArgumentCursor<'_>,
     allow_from: &mut Option<AllowFrom>,
 ) -> Result<(), ConfigError> {

@@ -1,0 +1,167 @@
+//! Parses the `forward` directive, which forwards queries to upstream servers.
+
+mod property;
+mod upstream;
+
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::form::ArgumentFallback;
+use portolan_corefile::form::ArgumentForm;
+use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::TomlShape;
+use portolan_corefile::position::Located;
+use portolan_corefile::scope::DirectiveScope;
+use portolan_corefile::token::RawDirective;
+use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::zone::parse_zones;
+use portolan_proto::Name;
+pub use property::read_allow_from;
+
+use crate::config::ForwardConfig;
+use crate::config::MAX_UPSTREAMS;
+use crate::config::UpstreamConfig;
+
+/// The syntax of `forward`.
+pub const FORM: DirectiveForm = DirectiveForm::new("forward FROM TO...")
+    .shaped(TomlShape::Tables)
+    .arguments(&[
+        ArgumentForm::word("from").or(ArgumentFallback::Warn(".")),
+        ArgumentForm::words("to"),
+    ])
+    .properties(property::PROPERTIES);
+
+/// Parses the `forward` directives of a server block, in the order in which they are tried.
+pub fn setup(
+    scope: &mut DirectiveScope<'_>,
+    written: &[&RawDirective],
+) -> Vec<Located<ForwardConfig>> {
+    written
+        .iter()
+        .filter_map(|directive| setup_one(scope, directive))
+        .collect()
+}
+
+fn setup_one(
+    scope: &mut DirectiveScope<'_>,
+    directive: &RawDirective,
+) -> Option<Located<ForwardConfig>> {
+    let mut words = ArgumentCursor::arguments(scope.plugin, directive);
+    let from = read_from(&mut words, scope);
+    let from = scope.sink.ok_or_record(from);
+    let mut forward = ForwardConfig {
+        from: from.clone().unwrap_or_else(Name::root),
+        ..ForwardConfig::default()
+    };
+    let read = read_upstreams(&mut words, scope, &mut forward);
+    scope.sink.ok_or_record(read);
+    let mut has_tls = false;
+    scope.properties(directive, |words, scope| {
+        let is_tls = words.current().text == "tls";
+        property::read(words, scope.root, &mut forward)?;
+        has_tls |= is_tls;
+        Ok(())
+    });
+    for rcodes in [&mut forward.next, &mut forward.failover] {
+        rcodes.sort_unstable();
+        rcodes.dedup();
+    }
+    check(scope, directive, &forward, has_tls);
+    from.map(|_| Located::new(forward, &directive.name.position))
+}
+
+/// Parses `FROM`.
+fn read_from(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+) -> Result<Name, ConfigError> {
+    let token = words.expect()?;
+    let zones = parse_zones(&token.text)
+        .map_err(|error| words.error(format!("unable to normalize '{}': {error}", token.text)))?;
+    let mut zones = zones.into_iter();
+    let first = zones.next().ok_or_else(|| words.argument_error())?;
+    if zones.next().is_some() {
+        scope.sink.warn(
+            &token.position,
+            format!(
+                "'{}' covers several reverse zones: only the first, {first}, is forwarded",
+                token.text
+            ),
+        );
+    }
+    Ok(first)
+}
+
+/// Parses `TO…`.
+fn read_upstreams(
+    words: &mut ArgumentCursor<'_>,
+    scope: &mut DirectiveScope<'_>,
+    forward: &mut ForwardConfig,
+) -> Result<(), ConfigError> {
+    let tokens = words.expect_rest()?;
+    let mut count = 0;
+    for token in tokens {
+        let upstream =
+            upstream::parse(&token.text).map_err(|message| words.error_at(token, message));
+        let Some(upstream) = scope.sink.ok_or_record(upstream) else {
+            count += 1;
+            continue;
+        };
+        count += upstream::count(&upstream, &token.position, scope.sink);
+        forward.upstreams.push(upstream);
+    }
+    if count == 0 {
+        return Err(words.error("no valid upstream addresses found"));
+    }
+    if count > MAX_UPSTREAMS {
+        return Err(words.error(format!(
+            "more than {MAX_UPSTREAMS} TOs configured: {count} (a 'forward' directive can have at \
+             most {MAX_UPSTREAMS} upstreams)"
+        )));
+    }
+    Ok(())
+}
+
+/// Checks the constraints that span several properties of a stanza. `has_tls` is whether it has
+/// the `tls` property.
+fn check(
+    scope: &mut DirectiveScope<'_>,
+    directive: &RawDirective,
+    forward: &ForwardConfig,
+    has_tls: bool,
+) {
+    if let Some(age) = forward.max_age
+        && age < forward.expire
+    {
+        scope.error_at(
+            &directive.name,
+            format!(
+                "max_age ({age:?}) must not be less than expire ({:?})",
+                forward.expire
+            ),
+        );
+    }
+    let named = forward.upstreams.iter().any(|it| {
+        matches!(
+            it,
+            UpstreamConfig::Encrypted {
+                server_name: Some(_),
+                ..
+            }
+        )
+    });
+    if named && forward.tls.server_name.is_some() {
+        scope.error_at(
+            &directive.name,
+            "both forward ('tls_servername') and proxy level ('%name' of an upstream) \
+             TLS servernames are set",
+        );
+    }
+    let encrypted = forward.upstreams.iter().any(UpstreamConfig::is_encrypted);
+    if !encrypted && (has_tls || forward.tls.server_name.is_some()) {
+        scope.warn_ignored(
+            &directive.name,
+            IgnoredExtent::Part,
+            "tls and tls_servername have no effect: no upstream is tls:// or https://",
+        );
+    }
+}

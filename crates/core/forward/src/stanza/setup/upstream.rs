@@ -1,0 +1,330 @@
+//! Parses the upstreams of `forward`: addresses, host names and files.
+
+use std::io;
+use std::net::IpAddr;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::path::PathBuf;
+
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::foreign_syntax;
+use portolan_corefile::foreign_syntax::hostname;
+use portolan_corefile::position::SourcePosition;
+
+use crate::config::EncryptedTransport;
+use crate::config::UpstreamConfig;
+
+/// Parses one `TO` argument.
+pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
+    let (transport, rest) = match text.split_once("://") {
+        None => (None, text),
+        Some((scheme, rest)) => (transport_of(scheme, text)?, rest),
+    };
+    if rest.is_empty() {
+        return Err(format!("invalid address: {text:?}"));
+    }
+    if transport.is_none() && rest == text && is_path(rest) {
+        return Ok(UpstreamConfig::File(PathBuf::from(rest)));
+    }
+    if let Some((server, path)) = rest.split_once('/') {
+        let scheme = text.split_once("://").map_or("", |(scheme, _)| scheme);
+        let remedy = match (transport, path) {
+            (Some(EncryptedTransport::Https), "" | "dns-query") => {
+                format!("/dns-query is always used: write {scheme}://{server}")
+            }
+            (Some(EncryptedTransport::Https), _) => {
+                "only the path /dns-query is supported".to_owned()
+            }
+            _ => format!("write {scheme}://{server}"),
+        };
+        return Err(format!(
+            "paths are not allowed in an upstream: {text:?} ({remedy})"
+        ));
+    }
+    parse_server(transport, rest).map_err(|message| {
+        match foreign_syntax::translate_upstream(text) {
+            Some(remedy) => format!("{message} (write {remedy})"),
+            None => message,
+        }
+    })
+}
+
+/// Returns the number of servers that an argument represents. An unreadable file is counted
+/// as one, because it may exist when the server starts.
+pub(super) fn count(
+    upstream: &UpstreamConfig,
+    position: &SourcePosition,
+    sink: &mut Diagnostics,
+) -> usize {
+    let UpstreamConfig::File(path) = upstream else {
+        return 1;
+    };
+    match read_resolv_conf(path) {
+        Ok(text) => {
+            let count = nameservers(&text).len();
+            if count == 0 {
+                let message = format!("'{}' lists no name server", path.display());
+                sink.warn(position, message);
+            }
+            count
+        }
+        Err(error) => {
+            let message = format!("'{}' cannot be read now: {error}", path.display());
+            sink.warn(position, message);
+            1
+        }
+    }
+}
+
+/// Parses `HOST[%ZONE][:PORT]`. `%ZONE` is an interface for plain DNS, and the TLS server name
+/// otherwise.
+fn parse_server(
+    transport: Option<EncryptedTransport>,
+    text: &str,
+) -> Result<UpstreamConfig, String> {
+    let (host, zone, port) = split(text).ok_or_else(|| not_address(text))?;
+    let port = match port {
+        Some(digits) => digits
+            .parse()
+            .ok()
+            .filter(|port| *port > 0)
+            .ok_or_else(|| format!("invalid port in upstream {text:?}"))?,
+        None => default_port(transport),
+    };
+    let zone = match zone {
+        Some("") => return Err(not_address(text)),
+        zone => zone.map(str::to_owned),
+    };
+    let address = host.parse::<IpAddr>().ok();
+    let host = match address {
+        Some(address) => address.to_string(),
+        None => {
+            let name = hostname(host).ok_or_else(|| not_address(text))?;
+            name.to_string().trim_end_matches('.').to_owned()
+        }
+    };
+    Ok(match (transport, address, zone) {
+        (Some(transport), _, server_name) => UpstreamConfig::Encrypted {
+            transport,
+            host,
+            port,
+            server_name,
+        },
+        (None, Some(IpAddr::V6(address)), Some(interface)) => UpstreamConfig::Scoped {
+            address,
+            interface,
+            port,
+        },
+        (None, Some(address), _) => UpstreamConfig::Addr(SocketAddr::new(address, port)),
+        (None, None, None) => UpstreamConfig::Hostname { host, port },
+        (None, None, Some(_)) => return Err(not_address(text)),
+    })
+}
+
+/// Reads a file in `resolv.conf` format, up to `MAX_RESOLV_CONF` octets.
+fn read_resolv_conf(path: &Path) -> io::Result<String> {
+    let bytes = portolan_text::file::read(path, MAX_RESOLV_CONF)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Returns the name servers in a `resolv.conf` text, with the interface of link-local ones.
+fn nameservers(text: &str) -> Vec<(IpAddr, Option<String>)> {
+    text.lines()
+        .filter_map(|line| {
+            let mut fields = line.split_whitespace();
+            if fields.next()? != "nameserver" {
+                return None;
+            }
+            let server = fields.next()?;
+            let (address, scope) = match server.split_once('%') {
+                Some((address, scope)) => (address, Some(scope.to_owned())),
+                None => (server, None),
+            };
+            address.parse().ok().map(|address| (address, scope))
+        })
+        .collect()
+}
+
+/// Splits `HOST[%ZONE][:PORT]`. An IPv6 address with a port is enclosed in brackets together with
+/// its zone.
+fn split(text: &str) -> Option<(&str, Option<&str>, Option<&str>)> {
+    let (host, port) = if let Some(rest) = text.strip_prefix('[') {
+        let (host, after) = rest.split_once(']')?;
+        match after.strip_prefix(':') {
+            Some(port) => (host, Some(port)),
+            None if after.is_empty() => (host, None),
+            None => return None,
+        }
+    } else {
+        match text.rsplit_once(':') {
+            // Several colons indicate an IPv6 address, but a port may still follow a zone.
+            Some((host, port)) if !host.contains(':') || host.contains('%') => (host, Some(port)),
+            _ => (text, None),
+        }
+    };
+    Some(match host.split_once('%') {
+        Some((host, zone)) => (host, Some(zone), port),
+        None => (host, None, port),
+    })
+}
+
+/// Returns the transport for a URL scheme, which is `None` for plain DNS.
+fn transport_of(scheme: &str, text: &str) -> Result<Option<EncryptedTransport>, String> {
+    match scheme.to_ascii_lowercase().as_str() {
+        "dns" => Ok(None),
+        "tls" => Ok(Some(EncryptedTransport::Tls)),
+        "https" => Ok(Some(EncryptedTransport::Https)),
+        other => Err(format!(
+            "'{other}' is not supported as a destination protocol in forward: {text} \
+             (valid: dns, tls, https)"
+        )),
+    }
+}
+
+fn default_port(transport: Option<EncryptedTransport>) -> u16 {
+    match transport {
+        None => 53,
+        Some(EncryptedTransport::Tls) => 853,
+        Some(EncryptedTransport::Https) => 443,
+    }
+}
+
+/// Returns whether `text` looks like a path or names an existing file.
+fn is_path(text: &str) -> bool {
+    text.starts_with(['/', '.']) || Path::new(text).is_file()
+}
+
+/// Returns the error message for a text that is not a valid upstream.
+fn not_address(text: &str) -> String {
+    format!("failed to resolve {text:?}: not an IP address, host name or file")
+}
+
+/// The size limit of a `resolv.conf` file, in octets.
+const MAX_RESOLV_CONF: u64 = 64 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_accept_a_scheme_zone_and_port() {
+        use EncryptedTransport::Https;
+        use EncryptedTransport::Tls;
+        let plain = |addr: &str| UpstreamConfig::Addr(addr.parse().unwrap());
+        let scoped = |port| UpstreamConfig::Scoped {
+            address: "fe80::1".parse().unwrap(),
+            interface: "eth0".to_owned(),
+            port,
+        };
+        let encrypted =
+            |transport, host: &str, port, name: Option<&str>| UpstreamConfig::Encrypted {
+                transport,
+                host: host.to_owned(),
+                port,
+                server_name: name.map(str::to_owned),
+            };
+        for (text, expected) in [
+            ("127.0.0.1", plain("127.0.0.1:53")),
+            ("127.0.0.1:5353", plain("127.0.0.1:5353")),
+            ("dns://127.0.0.1", plain("127.0.0.1:53")),
+            ("::1", plain("[::1]:53")),
+            ("[::1]", plain("[::1]:53")),
+            ("[::1]:5353", plain("[::1]:5353")),
+            ("fe80::1%eth0", scoped(53)),
+            ("[fe80::1%eth0]:54", scoped(54)),
+            (
+                "tls://127.0.0.1%a:854",
+                encrypted(Tls, "127.0.0.1", 854, Some("a")),
+            ),
+            (
+                "tls://127.0.0.2%b",
+                encrypted(Tls, "127.0.0.2", 853, Some("b")),
+            ),
+            (
+                "tls://[2400:3200::1%dns.alidns.com]:853",
+                encrypted(Tls, "2400:3200::1", 853, Some("dns.alidns.com")),
+            ),
+            (
+                "https://127.0.0.1",
+                encrypted(Https, "127.0.0.1", 443, None),
+            ),
+        ] {
+            assert_eq!(parse(text), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn host_names_and_files_are_kept() {
+        let host = |host: &str, port| UpstreamConfig::Hostname {
+            host: host.to_owned(),
+            port,
+        };
+        assert_eq!(parse("dns.example.org"), Ok(host("dns.example.org", 53)));
+        assert_eq!(parse("resolver:5353"), Ok(host("resolver", 5353)));
+        for path in ["/etc/resolv.conf", "./resolv.conf", "../resolv.conf"] {
+            assert_eq!(parse(path), Ok(UpstreamConfig::File(PathBuf::from(path))));
+        }
+    }
+
+    #[test]
+    fn invalid_upstreams_are_rejected() {
+        for (text, fragment) in [
+            ("", "invalid address: \"\""),
+            ("tls://", "invalid address"),
+            ("a27.0.0.1", "failed to resolve"),
+            ("8.8.8.256", "failed to resolve"),
+            ("8.8.8.8:0", "invalid port"),
+            ("8.8.8.8:99999", "invalid port"),
+            ("8.8.8.8:dns", "invalid port"),
+            ("https://1.1.1.1/", "paths are not allowed"),
+            (
+                "https://1.1.1.1/dns-query",
+                "/dns-query is always used: write https://1.1.1.1",
+            ),
+            ("https://1.1.1.1/x", "only the path /dns-query is supported"),
+            (
+                "tls://1.1.1.1@dns.example",
+                "write tls://1.1.1.1%dns.example",
+            ),
+            ("1.1.1.1#dns.example", "write tls://1.1.1.1%dns.example"),
+            (
+                "tls://1.1.1.1#dns.example",
+                "write tls://1.1.1.1%dns.example",
+            ),
+            (
+                "tls://1.1.1.1:dns.example",
+                "write tls://1.1.1.1%dns.example",
+            ),
+            ("192.0.2.1#5353", "write 192.0.2.1:5353"),
+            ("2001:db8::1#5353", "write [2001:db8::1]:5353"),
+            (
+                "grpc://1.1.1.1",
+                "'grpc' is not supported as a destination protocol",
+            ),
+            ("[::1", "failed to resolve"),
+            ("[::1]x", "failed to resolve"),
+            ("fe80::1%", "failed to resolve"),
+            ("exa mple", "failed to resolve"),
+            ("a{b", "failed to resolve"),
+        ] {
+            let error = parse(text).expect_err(text);
+            assert!(error.contains(fragment), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn nameserver_lines_are_read() {
+        let text =
+            "# comment\nsearch a\nnameserver 192.0.2.1\n nameserver fe80::1%eth0\nnameserver x\n";
+        assert_eq!(
+            nameservers(text),
+            [
+                ("192.0.2.1".parse().expect("an address"), None),
+                (
+                    "fe80::1".parse().expect("an address"),
+                    Some("eth0".to_owned())
+                ),
+            ]
+        );
+    }
+}
