@@ -16,9 +16,9 @@ use portolan_config::LoadedConfig;
 use portolan_config::Scheme;
 use portolan_config::SourcePosition;
 use portolan_config::ValidatedConfig;
-use portolan_server::bind;
 use portolan_forward::ForwardConfig;
 use portolan_forward::UpstreamConfig;
+use portolan_server::bind;
 use prometheus::Registry;
 
 pub use self::finding::CheckFinding;

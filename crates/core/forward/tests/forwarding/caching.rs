@@ -32,7 +32,7 @@ use crate::support::eventually;
 use crate::support::question;
 use crate::support::question_with_type;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_second_query_is_answered_from_the_cache() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
@@ -46,7 +46,7 @@ async fn the_second_query_is_answered_from_the_cache() {
     assert_eq!(setup.counter("coredns_cache_misses_total"), 1.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_first_reply_has_the_ttl_of_the_cache() {
     let upstream =
         FakeUpstream::start(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 4000).send())
@@ -56,7 +56,7 @@ async fn the_first_reply_has_the_ttl_of_the_cache() {
     assert_eq!(ttl(&setup, &question("a.example")).await, 30);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn servfail_is_cached_unless_its_ttl_is_0() {
     for (servfail, expected) in [(5, 1), (0, 2)] {
         let upstream =
@@ -75,7 +75,7 @@ async fn servfail_is_cached_unless_its_ttl_is_0() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_query_is_not_repeated_within_a_second() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
@@ -92,7 +92,7 @@ async fn a_failed_query_is_not_repeated_within_a_second() {
     assert_eq!(setup.counter("coredns_forward_requests_total"), sent);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stale_answers_are_immediate_and_refreshed_once() {
     let upstream = FakeUpstream::start(|query| {
         let octet = u8::try_from(query.index).unwrap();
@@ -124,7 +124,7 @@ async fn stale_answers_are_immediate_and_refreshed_once() {
     assert_eq!(setup.counter("coredns_cache_served_stale_total"), 10.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn verify_mode_prefers_a_fresh_upstream_answer() {
     let upstream = FakeUpstream::start(|query| {
         let octet = u8::try_from(query.index).unwrap();
@@ -145,7 +145,7 @@ async fn verify_mode_prefers_a_fresh_upstream_answer() {
     assert_eq!(answer.message.records().next().unwrap().rdata()[3], 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
     for (what, timeout) in [("servfail", 1000), ("slow", 100), ("silent", 100)] {
         let broken = Arc::new(AtomicBool::new(false));
@@ -191,7 +191,7 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn popular_entries_are_fetched_again_before_they_expire() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |config| {
@@ -213,7 +213,7 @@ async fn popular_entries_are_fetched_again_before_they_expire() {
     assert_eq!(upstream.count(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_truncated_refresh_is_retried_over_tcp() {
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
@@ -237,7 +237,7 @@ async fn a_truncated_refresh_is_retried_over_tcp() {
     assert!(upstream.queries()[2].tcp);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cache_outlives_a_reload() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;
@@ -250,7 +250,7 @@ async fn a_cache_outlives_a_reload() {
     assert_eq!(answer.upstream, None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refresh_cancelled_by_a_reload_is_started_again() {
     let silent = Arc::new(AtomicBool::new(false));
     let is_silent = Arc::clone(&silent);
@@ -283,7 +283,7 @@ async fn a_refresh_cancelled_by_a_reload_is_started_again() {
     eventually("another refresh", || upstream.count() == 3).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn fifty_identical_queries_cause_one_upstream_query() {
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
@@ -305,7 +305,7 @@ async fn fifty_identical_queries_cause_one_upstream_query() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_thread_without_a_runtime_may_look_up() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |config| {
@@ -323,7 +323,7 @@ async fn a_thread_without_a_runtime_may_look_up() {
     assert!(worker.join().unwrap());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn shutdown_ends_refreshes() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
@@ -377,7 +377,7 @@ fn in_seconds(seconds: u64) -> std::time::Instant {
     (Instant::now() + Duration::from_secs(seconds)).into_std()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cached_denial_does_not_apply_to_other_names_or_types() {
     // Like a validating resolver that has local names below a name that does not exist.
     let upstream = FakeUpstream::start(|query| {
@@ -427,7 +427,7 @@ async fn an_answer_after_the_deadline_is_cached_for_the_next_client() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_in_flight_during_a_flush_is_not_cached() {
     let cache: Arc<OnceLock<Arc<ResponseCache>>> = Arc::default();
     let flushed = Arc::clone(&cache);
@@ -454,7 +454,7 @@ async fn an_answer_in_flight_during_a_flush_is_not_cached() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_subtree_can_be_flushed() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |_| {}).await;

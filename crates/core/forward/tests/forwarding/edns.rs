@@ -15,7 +15,7 @@ use crate::support::eventually;
 use crate::support::question;
 use crate::support::sleep_ms;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_opt_that_is_refused_in_any_way_is_left_out() {
     type Refusal = fn(&ReceivedQuery) -> UpstreamAction;
     let refusals: [(&str, Refusal); 5] = [
@@ -50,7 +50,7 @@ async fn an_opt_that_is_refused_in_any_way_is_left_out() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_refusal_of_an_upstream_that_sends_an_opt_is_not_remembered() {
     let upstream = FakeUpstream::start(refusing_odd).await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -65,7 +65,7 @@ async fn one_refusal_of_an_upstream_that_sends_an_opt_is_not_remembered() {
     assert_eq!(with_opt.collect::<Vec<_>>(), [true, true, false, true]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_that_drops_edns_delays_only_the_first_query() {
     let upstream = FakeUpstream::start(dropping_edns).await.unwrap();
     // Probes are disabled, so only client queries can reveal the problem.
@@ -77,7 +77,7 @@ async fn an_upstream_that_drops_edns_delays_only_the_first_query() {
     assert_eq!(upstream.count(), 5);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_of_two_upstreams_that_drops_edns_is_detected() {
     let dropping = FakeUpstream::start(dropping_edns).await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
@@ -103,7 +103,7 @@ async fn one_of_two_upstreams_that_drops_edns_is_detected() {
     assert_eq!(good.count() - before, 5);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_that_was_slow_once_still_gets_edns() {
     let upstream = FakeUpstream::start(|query| {
         let millis = if query.index == 0 { 600 } else { 0 };
@@ -121,7 +121,7 @@ async fn an_upstream_that_was_slow_once_still_gets_edns() {
     assert!(queries[2].edns_payload.is_some());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_do_query_falls_back_to_no_edns_with_a_short_ttl() {
     let upstream = FakeUpstream::start(dropping_edns).await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -131,7 +131,7 @@ async fn a_do_query_falls_back_to_no_edns_with_a_short_ttl() {
     assert_eq!(answer.message.records().next().unwrap().ttl, 60);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_do_query_gets_a_short_ttl_after_one_edns_refusal() {
     let upstream = FakeUpstream::start(refusing_odd).await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;

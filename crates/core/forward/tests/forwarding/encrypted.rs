@@ -37,7 +37,7 @@ const NAME: &str = "dns.example";
 /// The longest time that a query may take when one upstream fails.
 const FAILOVER: Duration = Duration::from_millis(1500);
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queries_share_one_handshake() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();
@@ -59,7 +59,7 @@ async fn queries_share_one_handshake() {
     assert_eq!(setup.counter("portolan_forward_tls_handshakes_total"), 1.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_next_connection_resumes_the_session() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();
@@ -77,7 +77,7 @@ async fn the_next_connection_resumes_the_session() {
     assert_eq!((seen.full, seen.resumed), (1, 2));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_query_is_sent_to_an_upstream_with_an_invalid_certificate() {
     let trust = TlsFixture::new();
     let unknown_authority = TestAuthority::new().unwrap();
@@ -118,7 +118,7 @@ async fn no_query_is_sent_to_an_upstream_with_an_invalid_certificate() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_query_is_sent_to_a_server_without_tls() {
     let trust = TlsFixture::new();
     let clear = FakeUpstream::answering().await.unwrap();
@@ -129,7 +129,7 @@ async fn no_query_is_sent_to_a_server_without_tls() {
     assert!(clear.connections() > 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_server_name_comes_from_the_upstream_the_stanza_or_the_address() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();
@@ -161,7 +161,7 @@ async fn the_server_name_comes_from_the_upstream_the_stanza_or_the_address() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failover_from_a_broken_upstream_is_quick() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();
@@ -193,7 +193,7 @@ async fn failover_from_a_broken_upstream_is_quick() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_restart_fails_no_query() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();
@@ -211,7 +211,7 @@ async fn an_upstream_restart_fails_no_query() {
     assert_eq!(again.seen().datagrams, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_that_comes_back_is_used_within_a_second() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::answering().await.unwrap();
@@ -230,7 +230,7 @@ async fn an_upstream_that_comes_back_is_used_within_a_second() {
     assert!(started.elapsed() < Duration::from_secs(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_longest_answer_passes() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::start(|query| {
@@ -249,7 +249,7 @@ async fn the_longest_answer_passes() {
     assert_eq!(answer.message.records().count(), 4000);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_query_does_not_hold_up_the_others() {
     let trust = TlsFixture::new();
     let backend = FakeUpstream::start(|query| {
@@ -283,7 +283,7 @@ async fn a_slow_query_does_not_hold_up_the_others() {
     slow.unwrap_err();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn tls_configuration_errors_are_reported_at_startup() {
     let trust = TlsFixture::new();
     let addr: SocketAddr = "127.0.0.1:853".parse().unwrap();

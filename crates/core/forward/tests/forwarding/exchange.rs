@@ -20,7 +20,7 @@ use crate::support::question;
 use crate::support::question_with_type;
 use crate::support::sleep_ms;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_passes_through_with_its_flags() {
     let upstream = FakeUpstream::start(|query| {
         ReplyBuilder::to(query)
@@ -44,7 +44,7 @@ async fn an_answer_passes_through_with_its_flags() {
     assert!(answer.message.flags().has(flags));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn do_cd_rd_and_letter_case_are_copied_and_1232_is_advertised() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -67,7 +67,7 @@ async fn do_cd_rd_and_letter_case_are_copied_and_1232_is_advertised() {
     assert!(!upstream.queries()[1].flags.has(Flags::RECURSION_DESIRED));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn source_ports_and_ids_are_fresh_for_each_query() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -80,13 +80,12 @@ async fn source_ports_and_ids_are_fresh_for_each_query() {
     let queries = upstream.queries();
     let ports: HashSet<u16> = queries.iter().map(|query| query.source.port()).collect();
     let ids: HashSet<u16> = queries.iter().map(|query| query.id).collect();
-    // On a busy machine, a slow query may be repeated.
-    assert!(queries.len() >= 400);
+    assert_eq!(queries.len(), 400);
     assert!(ports.len() >= 390, "{} ports", ports.len());
     assert!(ids.len() >= 390, "{} ids", ids.len());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn twenty_wrong_answers_do_not_hide_the_right_one() {
     let upstream = FakeUpstream::start(|query| {
         let right = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
@@ -124,7 +123,7 @@ async fn twenty_wrong_answers_do_not_hide_the_right_one() {
     assert_eq!(upstream.count(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_without_edns_is_queried_without_it() {
     for bare in [false, true] {
         let upstream = FakeUpstream::start(move |query| {
@@ -151,7 +150,7 @@ async fn an_upstream_without_edns_is_queried_without_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_truncated_response_is_passed_to_the_client() {
     let upstream = FakeUpstream::start(|query| ReplyBuilder::to(query).truncated().send())
         .await
@@ -162,7 +161,7 @@ async fn a_truncated_response_is_passed_to_the_client() {
     assert_eq!(upstream.connections(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn transports_follow_client_and_settings() {
     // Settings, client, transports seen upstream; UDP answers are truncated.
     let cases: [(&str, Transport, &[bool]); 5] = [
@@ -192,7 +191,7 @@ async fn transports_follow_client_and_settings() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn connections_are_reused_and_expire() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |config| {
@@ -214,7 +213,7 @@ async fn connections_are_reused_and_expire() {
     assert_eq!((hits, misses), (4.0, 2.0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn max_age_ends_a_connection_in_use() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |config| {
@@ -229,7 +228,7 @@ async fn max_age_ends_a_connection_in_use() {
     assert_eq!(upstream.connections(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_queries_share_connections() {
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
@@ -251,7 +250,7 @@ async fn concurrent_queries_share_connections() {
     assert_eq!(upstream.count(), 48);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_query_does_not_block_others_on_its_connection() {
     // This upstream answers the queries on a connection strictly in order.
     let upstream = FakeUpstream::start(|query| {
@@ -286,7 +285,7 @@ async fn a_slow_query_does_not_block_others_on_its_connection() {
     assert!((2..=8).contains(&connections), "{connections}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_that_serves_one_query_per_connection_still_answers_all() {
     let upstream = FakeUpstream::start(|query| {
         UpstreamAction::Each(vec![
@@ -305,7 +304,7 @@ async fn an_upstream_that_serves_one_query_per_connection_still_answers_all() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_query_on_a_closed_connection_is_retried() {
     // The upstream closes the connection instead of answering the second query.
     let upstream = FakeUpstream::start(|query| {
@@ -325,7 +324,7 @@ async fn a_query_on_a_closed_connection_is_retried() {
     assert_eq!(upstream.count_without_probes(), 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wrong_answer_on_a_connection_is_a_failure() {
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
@@ -343,7 +342,7 @@ async fn a_wrong_answer_on_a_connection_is_a_failure() {
     assert!(failure.message.contains("does not match"), "{failure}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_that_refuses_tcp_is_not_flooded() {
     let upstream =
         FakeUpstream::start_udp_only(|query| ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
@@ -368,7 +367,7 @@ async fn an_upstream_that_refuses_tcp_is_not_flooded() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queries_leave_from_the_source_address() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |config| {
@@ -385,7 +384,7 @@ async fn queries_leave_from_the_source_address() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hop_by_hop_rcodes_do_not_reach_the_client() {
     let upstream = FakeUpstream::start(|query| {
         // BADCOOKIE: the upper bits of the code are in the OPT record.
@@ -404,7 +403,7 @@ async fn hop_by_hop_rcodes_do_not_reach_the_client() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn answers_are_counted_under_both_names() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -433,7 +432,7 @@ async fn answers_are_counted_under_both_names() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unknown_types_pass_through() {
     let upstream = FakeUpstream::start(|query| {
         ReplyBuilder::to(query)
@@ -451,7 +450,7 @@ async fn unknown_types_pass_through() {
     eventually("counted", || upstream.count() == 1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_without_edns_is_remembered() {
     let upstream = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).without_edns();
@@ -474,7 +473,7 @@ async fn an_upstream_without_edns_is_remembered() {
     assert_eq!(upstream.count_without_probes(), 4);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn names_are_sent_in_random_case_and_must_be_echoed() {
     let name = "a-long-name-with-many-letters.example";
     let upstream = FakeUpstream::answering().await.unwrap();

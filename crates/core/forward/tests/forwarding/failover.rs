@@ -33,7 +33,7 @@ use crate::support::question;
 use crate::support::question_with_type;
 use crate::support::sleep_ms;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
@@ -50,7 +50,7 @@ async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
         started.elapsed()
     );
     // Round robin would send half of the next queries to the dead upstream first, but it is now
-    // avoided. A few may still reach it as hedges when the good upstream has to wait for the CPU.
+    // avoided.
     for index in 0..50 {
         let answer = setup
             .query(&question(&format!("n{index}.example")))
@@ -62,7 +62,7 @@ async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
     assert!((1..=10).contains(&asked), "{asked}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_port_causes_no_delay() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
@@ -88,7 +88,7 @@ async fn a_refused_port_causes_no_delay() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_black_holes_end_in_servfail_within_the_budget() {
     let a = FakeUpstream::black_hole().await.unwrap();
     let b = FakeUpstream::black_hole().await.unwrap();
@@ -108,7 +108,7 @@ async fn two_black_holes_end_in_servfail_within_the_budget() {
     assert!(a.count_without_probes() <= 3 && b.count_without_probes() <= 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_answer_is_accepted_after_hedging_to_another_upstream() {
     let slow = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
@@ -129,7 +129,7 @@ async fn a_slow_answer_is_accepted_after_hedging_to_another_upstream() {
     assert_eq!(dead.count_without_probes(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn sequential_order_survives_one_slow_answer() {
     let first = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
@@ -149,7 +149,7 @@ async fn sequential_order_survives_one_slow_answer() {
     assert_eq!(answer.upstream.as_deref(), Some(&*first.addr().to_string()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_lost_datagram_does_not_fail_a_single_upstream() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
@@ -166,7 +166,7 @@ async fn one_lost_datagram_does_not_fail_a_single_upstream() {
     assert!(started.elapsed() < Duration::from_millis(1500));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_that_drops_every_second_query_never_means_servfail() {
     let flaky = FakeUpstream::start(|query| {
         if query.index % 2 == 0 {
@@ -190,7 +190,7 @@ async fn an_upstream_that_drops_every_second_query_never_means_servfail() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn error_rcodes_are_hidden_while_one_upstream_is_healthy() {
     for rcode in [
         Rcode::SERVFAIL,
@@ -219,7 +219,7 @@ async fn error_rcodes_are_hidden_while_one_upstream_is_healthy() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_last_error_response_is_returned_when_all_upstreams_fail() {
     let refuses = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send())
         .await
@@ -233,7 +233,7 @@ async fn the_last_error_response_is_returned_when_all_upstreams_fail() {
     assert_eq!((refuses.count(), fails.count()), (1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failover_rcodes_are_configurable() {
     let denies = FakeUpstream::start(|query| {
         ReplyBuilder::to(query)
@@ -255,7 +255,7 @@ async fn failover_rcodes_are_configurable() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn attempts_end_at_max_connect_attempts() {
     let mut upstreams = Vec::new();
     for _ in 0..3 {
@@ -277,7 +277,7 @@ async fn attempts_end_at_max_connect_attempts() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_failure_triggers_one_probe() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
@@ -301,7 +301,7 @@ async fn one_failure_triggers_one_probe() {
     assert!(!probes[0].tcp);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_probe_is_sent_without_a_failure() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -310,7 +310,7 @@ async fn no_probe_is_sent_without_a_failure() {
     assert_eq!(upstream.count(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn max_fails_0_disables_probes() {
     let upstream = FakeUpstream::start(|query| {
         if query.index < 2 {
@@ -327,7 +327,7 @@ async fn max_fails_0_disables_probes() {
     assert!(upstream.queries().iter().all(|query| !query.is_probe()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn probes_follow_the_health_check_settings() {
     let upstream = FakeUpstream::start(|query| match query.qtype {
         Rtype::NS => ReplyBuilder::to(query).rcode(Rcode::REFUSED).send(),
@@ -351,7 +351,7 @@ async fn probes_follow_the_health_check_settings() {
     assert_eq!(upstream.count(), 2, "any response is a sign of life");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
     let mode = Arc::new(AtomicUsize::new(0));
     let upstream_mode = Arc::clone(&mode);
@@ -387,7 +387,7 @@ async fn a_new_failure_is_probed_at_once_though_the_interval_is_long() {
     eventually("the second probe", || probes() >= 2).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn probes_use_tcp_when_queries_do() {
     let upstream = FakeUpstream::start(|query| {
         if query.index == 0 {
@@ -407,7 +407,7 @@ async fn probes_use_tcp_when_queries_do() {
     assert!(upstream.queries().iter().all(|query| query.tcp));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_upstream_is_down_after_its_probes_and_up_with_the_first_response() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
@@ -446,7 +446,7 @@ async fn a_dead_upstream_is_down_after_its_probes_and_up_with_the_first_response
     setup.query(&question("a.example")).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refusing_upstream_is_probed_once_per_interval_regardless_of_failed_queries() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
@@ -470,7 +470,7 @@ async fn a_refusing_upstream_is_probed_once_per_interval_regardless_of_failed_qu
     assert!((1.0..=most).contains(&probes), "{probes} of {most}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn servfail_fails_a_strict_health_check() {
     let broken = FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send())
         .await
@@ -495,7 +495,7 @@ async fn servfail_fails_a_strict_health_check() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unhealthy_upstreams_are_still_tried_without_failfast() {
     let dead = FakeUpstream::answering().await.unwrap();
     let addr = dead.addr();
@@ -524,7 +524,7 @@ async fn unhealthy_upstreams_are_still_tried_without_failfast() {
     setup.query(&question("a.example")).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queries_above_max_concurrent_are_refused() {
     let slow = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
@@ -551,7 +551,7 @@ async fn queries_above_max_concurrent_are_refused() {
     setup.query(&question("d.example")).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn queries_above_the_process_wide_limit_are_refused() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let (context, _registry) = context();
@@ -573,7 +573,7 @@ async fn queries_above_the_process_wide_limit_are_refused() {
     assert_eq!(failure.message, "concurrent queries exceeded maximum 1");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn names_are_claimed_by_from_and_except() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let configs = ["example", "org"].map(|from| {
@@ -599,7 +599,7 @@ async fn names_are_claimed_by_from_and_except() {
     assert_eq!(failure.message, "no next plugin found");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_private_clients_are_allowed_by_default() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -632,7 +632,7 @@ async fn only_private_clients_are_allowed_by_default() {
     assert!(!setup.resolver.allows(&qname, "127.0.0.1".parse().unwrap()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stanzas_share_one_total_time_budget() {
     let slow = Duration::from_millis(1500);
     let first = FakeUpstream::start(move |query| {
@@ -658,7 +658,7 @@ async fn stanzas_share_one_total_time_budget() {
     assert!(elapsed >= slow && elapsed < longest, "{elapsed:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn next_passes_the_query_to_the_following_stanza() {
     let first = FakeUpstream::start(|query| {
         if query.qname.to_string().starts_with("nodata") {
@@ -702,7 +702,7 @@ async fn next_passes_the_query_to_the_following_stanza() {
     assert_eq!(second.count(), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stanzas_are_tried_in_order() {
     let first = FakeUpstream::answering().await.unwrap();
     let second = FakeUpstream::answering().await.unwrap();
@@ -721,7 +721,7 @@ async fn stanzas_are_tried_in_order() {
     assert_eq!((first.count(), second.count()), (1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn host_names_are_resolved_through_the_resolver() {
     let resolver = FakeUpstream::start(|query| match query.qtype {
         // Drop EDNS queries, as old routers do.
@@ -746,7 +746,7 @@ async fn host_names_are_resolved_through_the_resolver() {
     assert_eq!(upstream.count(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn zone_transfers_are_refused() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -758,7 +758,7 @@ async fn zone_transfers_are_refused() {
     assert_eq!(upstream.count(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn invalid_configurations_fail_to_build_with_a_reason() {
     let many = vec![UpstreamConfig::Addr("192.0.2.1:53".parse().unwrap()); MAX_UPSTREAMS + 1];
     for (upstreams, expected) in [
@@ -775,7 +775,7 @@ async fn invalid_configurations_fail_to_build_with_a_reason() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dropping_a_stanza_ends_its_tasks() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let setup = ResolverFixture::new(&[&dead], |config| {

@@ -23,7 +23,7 @@ use crate::support::eventually;
 use crate::support::question;
 use crate::support::sleep_ms;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_black_hole_delays_few_queries_and_loses_none() {
     let mute = Arc::new(AtomicBool::new(false));
     let breaking = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();
@@ -45,7 +45,7 @@ async fn a_black_hole_delays_few_queries_and_loses_none() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upstream_that_never_responded_delays_few_queries() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
@@ -66,7 +66,7 @@ async fn an_upstream_that_never_responded_delays_few_queries() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_port_adds_no_latency() {
     let breaking = FakeUpstream::answering().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
@@ -80,7 +80,7 @@ async fn a_refused_port_adds_no_latency() {
     assert!(took.iter().all(|took| took.as_millis() <= 50), "{took:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pending_query_fails_over_when_another_query_is_refused() {
     let mute = Arc::new(AtomicBool::new(false));
     let breaking = FakeUpstream::start(delayed_handler(100, &mute))
@@ -103,7 +103,7 @@ async fn a_pending_query_fails_over_when_another_query_is_refused() {
     assert_eq!(setup.counter("portolan_forward_hedges_total"), 1.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_overdue_answer_triggers_a_probe_that_detects_a_stopped_upstream() {
     let mute = Arc::new(AtomicBool::new(false));
     let breaking = FakeUpstream::start(delayed_handler(120, &mute))
@@ -128,7 +128,7 @@ async fn an_overdue_answer_triggers_a_probe_that_detects_a_stopped_upstream() {
     assert!((120..220).contains(&taken.as_millis()), "{taken:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
     // As with a real resolver, most answers are immediate and some need a slow lookup.
     for (every, millis) in [(5, 120), (10, 300), (3, 300)] {
@@ -154,7 +154,7 @@ async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
         let took = latencies_at_50_qps(&setup, 400).await;
         assert_eq!(took.len(), 400);
         // Unusually slow queries are hedged regardless of the budget. Allow for a few: they occur
-        // while there are few samples, or when this machine is slow.
+        // while there are few samples.
         let hedges = setup.counter("portolan_forward_hedges_total");
         assert!(hedges <= 400.0 / 20.0 + 2.0, "{every} {millis}: {hedges}");
         let sent = first.count_without_probes() + second.count_without_probes();
@@ -166,7 +166,7 @@ async fn at_most_one_query_in_twenty_is_hedged_with_healthy_upstreams() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_query_fails_at_a_quarter_packet_loss() {
     let count = Arc::new(AtomicUsize::new(0));
     let lossy = || {
@@ -191,7 +191,7 @@ async fn no_query_fails_at_a_quarter_packet_loss() {
     assert!(took[296] <= Duration::from_millis(350), "{took:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_fastest_upstream_gets_the_queries() {
     let slow = FakeUpstream::start(|query| {
         let reply = ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send();
@@ -217,7 +217,7 @@ async fn the_fastest_upstream_gets_the_queries() {
     assert!((1..=8).contains(&asked), "{asked} of 100 to the slow one");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn service_recovers_immediately_after_a_total_outage() {
     let mute = Arc::new(AtomicBool::new(false));
     let first = FakeUpstream::start(handler_with_mute(&mute)).await.unwrap();

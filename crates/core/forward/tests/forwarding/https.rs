@@ -18,7 +18,7 @@ use crate::encrypted::TlsFixture;
 use crate::support::ResolverFixture;
 use crate::support::question;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_age_header_is_subtracted_from_ttls() {
     for (age, ttl) in [
         ("0", 600),
@@ -33,7 +33,7 @@ async fn the_age_header_is_subtracted_from_ttls() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_query_is_lost_when_the_server_closes_a_connection() {
     // Close the connection after a number of requests, as nginx does.
     let limited = |number: usize| {

@@ -3,6 +3,8 @@
 
 use std::collections::HashMap;
 use std::collections::HashSet;
+use std::os::fd::AsFd as _;
+use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,6 +12,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_forward::CacheConfig;
 use portolan_forward::ForwardAnswer;
+use portolan_forward::InlineForwarder;
 use portolan_forward::InlineOutcome;
 use portolan_forward::Question;
 use portolan_forward::SelectionPolicy;
@@ -22,12 +25,13 @@ use portolan_testkit::upstream::UpstreamAction;
 use tokio::time::Instant;
 
 use crate::support::CLIENT;
+use crate::support::InlineTask;
 use crate::support::ResolverFixture;
 use crate::support::config;
 use crate::support::eventually;
 use crate::support::question;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_simple_udp_query_is_answered_inline() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -40,7 +44,32 @@ async fn a_simple_udp_query_is_answered_inline() {
     assert_eq!(setup.counter("coredns_proxy_conn_cache_misses_total"), 2.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
+async fn an_inline_forwarder_can_block_on_its_own_thread() {
+    const QUERIES: usize = 200;
+    let upstream = FakeUpstream::answering().await.unwrap();
+    let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
+    let resolver = setup.resolver.clone();
+    // The clock stands still during a blocking task, so no answer is late.
+    let worker = tokio::task::spawn_blocking(move || {
+        let (listener, _client) = UnixDatagram::pair().unwrap();
+        let mut forwarder = InlineForwarder::new();
+        for number in 0..QUERIES {
+            let question = question(&format!("n{number}.example"));
+            let (task, _) = InlineTask::new(&resolver, &question);
+            assert!(forwarder.forward(&question, task).is_ok());
+            while !forwarder.is_idle() {
+                forwarder.poll(Some(listener.as_fd()), |_, outcome| {
+                    assert!(matches!(outcome, InlineOutcome::Answer { .. }))
+                });
+            }
+        }
+    });
+    worker.await.unwrap();
+    assert_eq!(upstream.count(), QUERIES);
+}
+
+#[tokio::test(start_paused = true)]
 async fn special_settings_force_the_general_path() {
     let upstream = FakeUpstream::answering().await.unwrap();
     type Change = fn(&mut portolan_forward::ForwardConfig);
@@ -59,7 +88,7 @@ async fn special_settings_force_the_general_path() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn round_robin_is_even_on_both_paths() {
     type Change = fn(&mut portolan_forward::ForwardConfig);
     let changes: [Change; 2] = [|_| {}, |config| config.force_tcp = true];
@@ -79,7 +108,7 @@ async fn round_robin_is_even_on_both_paths() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stopping_inline_forwarder_hands_off_its_queries() {
     let upstream = FakeUpstream::start(|query| delayed_reply(query, 100))
         .await
@@ -98,7 +127,7 @@ async fn a_stopping_inline_forwarder_hands_off_its_queries() {
     assert_eq!(upstream.count(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_query_abandoned_inline_is_resent_by_coalesced_waiters() {
     let upstream = FakeUpstream::start(|query| delayed_reply(query, 700))
         .await
@@ -116,7 +145,7 @@ async fn a_query_abandoned_inline_is_resent_by_coalesced_waiters() {
     assert_eq!(upstream.count_without_probes(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inline_sockets_are_discarded_after_a_timeout_on_the_general_path() {
     let upstream = FakeUpstream::start(|query| {
         if query.qname.to_string().starts_with("mute") {
@@ -144,7 +173,7 @@ async fn inline_sockets_are_discarded_after_a_timeout_on_the_general_path() {
     assert!(third.is_disjoint(&first), "these are not");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn identical_queries_share_one_inline_answer() {
     let upstream = FakeUpstream::start(|query| delayed_reply(query, 50))
         .await
@@ -162,7 +191,7 @@ async fn identical_queries_share_one_inline_answer() {
     assert_eq!(upstream.count(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn identical_queries_share_a_late_answer() {
     // The hedge delay for an upstream that has never responded is 500 ms.
     let upstream = FakeUpstream::start(|query| delayed_reply(query, 700))
@@ -180,7 +209,7 @@ async fn identical_queries_share_a_late_answer() {
     assert_eq!(upstream.count_without_probes(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_late_answer_is_read_from_the_original_socket() {
     let slow = FakeUpstream::start(|query| delayed_reply(query, 700))
         .await
@@ -194,7 +223,7 @@ async fn a_late_answer_is_read_from_the_original_socket() {
     assert_eq!(slow.count_without_probes(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_queries_do_not_delay_later_ones() {
     // The inline forwarder waits for at most 250 ms.
     const SLOW: u64 = 125;
@@ -224,7 +253,7 @@ async fn slow_queries_do_not_delay_later_ones() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn forged_answers_are_ignored() {
     let upstream = FakeUpstream::start(|query| {
         let reply = || ReplyBuilder::to(query).a([192, 0, 2, 1], 60);
@@ -248,12 +277,12 @@ async fn forged_answers_are_ignored() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_source_port_is_reused_only_after_many_others() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
     let total = 6_000;
-    // Send a third of the queries while the thread polls without blocking.
+    // Send a third of the queries while the worker polls without waiting.
     for (name, is_busy) in [("a", false), ("b", true), ("c", false)] {
         setup.inline.set_busy(is_busy);
         collect_source_ports(&setup, &upstream, name, total / 3).await;
@@ -274,7 +303,7 @@ async fn a_source_port_is_reused_only_after_many_others() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_socket_that_received_data_while_idle_is_not_reused() {
     for is_busy in [false, true] {
         check_spoofing_while_idle(is_busy).await;
@@ -306,7 +335,7 @@ async fn check_spoofing_while_idle(is_busy: bool) {
     assert!(!third.is_disjoint(&first), "all others are");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inline_answers_are_cached() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let configs = [config(&[&upstream], |_| {})];
@@ -319,7 +348,7 @@ async fn inline_answers_are_cached() {
     assert_eq!(setup.counter("coredns_cache_misses_total"), 1.0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_response_that_needs_a_retry_moves_to_the_general_path() {
     let failing =
         FakeUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::SERVFAIL).send());

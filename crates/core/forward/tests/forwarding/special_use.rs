@@ -32,7 +32,7 @@ const PRIVATE_NAMES: [&str; 4] = [
     "1.0.0.10.in-addr.arpa",
 ];
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn special_use_names_are_not_forwarded() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&upstream], |_| {}).await;
@@ -48,7 +48,7 @@ async fn special_use_names_are_not_forwarded() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_special_use_zone_listed_in_from_is_forwarded() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let zone: Name = "onion".parse().unwrap();
@@ -67,6 +67,7 @@ async fn a_special_use_zone_listed_in_from_is_forwarded() {
     assert_eq!(upstream.count(), 1);
 }
 
+// This test has no fixture that would advance a paused clock.
 #[tokio::test]
 async fn a_block_for_a_special_zone_forwards_it() {
     let upstream = FakeUpstream::answering().await.unwrap();
@@ -80,7 +81,7 @@ async fn a_block_for_a_special_zone_forwards_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn special_use_names_can_be_forwarded_on_request() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup =
@@ -91,7 +92,7 @@ async fn special_use_names_can_be_forwarded_on_request() {
     assert_eq!(upstream.count(), LOCAL_ONLY_NAMES.len());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_ttl_beyond_31_bits_is_0() {
     let upstream = FakeUpstream::start(|query| {
         ReplyBuilder::to(query)

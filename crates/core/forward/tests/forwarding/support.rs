@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
-use std::net::UdpSocket;
 use std::os::fd::AsFd as _;
+use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicUsize;
@@ -34,7 +34,6 @@ use portolan_proto::Class;
 use portolan_proto::Rtype;
 use portolan_testkit::upstream::FakeUpstream;
 use prometheus::Registry;
-use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -46,22 +45,20 @@ pub(crate) const CLIENT: QueryOrigin = QueryOrigin {
     local: IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
 };
 
-/// A thread that runs an inline forwarder, as a UDP worker of the server does.
-pub(crate) struct InlineForwarderThread {
+/// A task that drives an inline forwarder, as a UDP worker of the server does.
+pub(crate) struct InlineWorker {
     tasks: mpsc::Sender<InlineTask>,
-    /// Wakes the thread, which polls the peer socket as a worker polls its listening socket.
-    waker: UdpSocket,
     /// The number of queries that were answered inline.
     pub(crate) answered: Arc<AtomicUsize>,
-    /// Whether the thread hands off all queries to the general path.
+    /// Whether the worker hands off all queries to the general path.
     is_stopping: Arc<AtomicBool>,
-    /// Whether the thread polls without blocking, like a worker under constant load.
+    /// Whether the worker polls without waiting, like a worker under constant load.
     is_busy: Arc<AtomicBool>,
 }
 
 /// A question for the inline forwarder, with the channel for its result. The result is `None` if
 /// the forwarder declines the question.
-struct InlineTask {
+pub(crate) struct InlineTask {
     resolver: Resolver,
     question: Question,
     result_tx: oneshot::Sender<Option<InlineOutcome>>,
@@ -81,24 +78,49 @@ impl InlineRequest for InlineTask {
     }
 }
 
-impl InlineForwarderThread {
+impl InlineTask {
+    /// Creates a task and the receiver for its result.
+    pub(crate) fn new(
+        resolver: &Resolver,
+        question: &Question,
+    ) -> (Self, oneshot::Receiver<Option<InlineOutcome>>) {
+        let (result_tx, result) = oneshot::channel();
+        (
+            Self {
+                resolver: resolver.clone(),
+                question: question.clone(),
+                result_tx,
+            },
+            result,
+        )
+    }
+}
+
+impl InlineWorker {
+    /// Starts the worker, which also advances the clock until it is dropped.
     fn start() -> Self {
         let (tasks, task_rx) = mpsc::channel::<InlineTask>();
-        let wake_socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        wake_socket.set_nonblocking(true).unwrap();
-        let waker = UdpSocket::bind("127.0.0.1:0").unwrap();
-        waker.connect(wake_socket.local_addr().unwrap()).unwrap();
+        // The worker shares its thread with the upstreams, so it waits for a socket that is always
+        // readable.
+        let (listener, client) = UnixDatagram::pair().unwrap();
+        client.send(&[0]).unwrap();
         let answered = Arc::<AtomicUsize>::default();
         let is_stopping = Arc::<AtomicBool>::default();
-        let (runtime, count) = (Handle::current(), Arc::clone(&answered));
         let is_busy = Arc::<AtomicBool>::default();
-        let (end, busy) = (Arc::clone(&is_stopping), Arc::clone(&is_busy));
-        std::thread::spawn(move || {
-            let _runtime = runtime.enter();
+        let (count, end, busy) = (
+            Arc::clone(&answered),
+            Arc::clone(&is_stopping),
+            Arc::clone(&is_busy),
+        );
+        TaskTracker::new().spawn(async move {
             let mut forwarder = InlineForwarder::new();
-            loop {
-                // Drain the wake-ups before reading the tasks, so that no wake-up is lost.
-                while wake_socket.recv(&mut [0]).is_ok() {}
+            for round in (0..BUSY_ROUNDS).cycle() {
+                let is_busy = busy.load(Ordering::Relaxed);
+                if is_busy && round > 0 {
+                    tokio::task::yield_now().await;
+                } else {
+                    advance_clock().await;
+                }
                 loop {
                     match task_rx.try_recv() {
                         Ok(task) => {
@@ -117,11 +139,7 @@ impl InlineForwarderThread {
                 if end.load(Ordering::Relaxed) {
                     forwarder.hand_over_all(each);
                 } else {
-                    let waits = !busy.load(Ordering::Relaxed);
-                    if !waits {
-                        std::thread::yield_now();
-                    }
-                    forwarder.poll(waits.then(|| wake_socket.as_fd()), each);
+                    forwarder.poll((!is_busy).then(|| listener.as_fd()), each);
                 }
                 for (end, arrival) in arrivals {
                     let is_answer = matches!(arrival, InlineOutcome::Answer { .. });
@@ -133,23 +151,20 @@ impl InlineForwarderThread {
         });
         Self {
             tasks,
-            waker,
             answered,
             is_stopping,
             is_busy,
         }
     }
 
-    /// Makes the thread hand off all current and future queries to the general path.
+    /// Makes the worker hand off all current and future queries to the general path.
     pub(crate) fn hand_off_all(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
-        self.waker.send(&[0]).unwrap();
     }
 
-    /// Switches the thread between non-blocking (`true`) and blocking polls.
+    /// Switches the worker between polling without (`true`) and with a wait.
     pub(crate) fn set_busy(&self, is_busy: bool) {
         self.is_busy.store(is_busy, Ordering::Relaxed);
-        self.waker.send(&[0]).unwrap();
     }
 
     /// Forwards a question inline and returns the result, or `None` if the forwarder declines it.
@@ -158,21 +173,32 @@ impl InlineForwarderThread {
         resolver: &Resolver,
         question: &Question,
     ) -> Option<InlineOutcome> {
-        let (result_tx, arrival) = oneshot::channel();
-        let task = InlineTask {
-            resolver: resolver.clone(),
-            question: question.clone(),
-            result_tx,
-        };
+        let (task, arrival) = InlineTask::new(resolver, question);
         self.tasks.send(task).unwrap();
-        self.waker.send(&[0]).unwrap();
         arrival.await.unwrap()
     }
 }
 
+/// The number of times that a busy worker polls in each millisecond.
+const BUSY_ROUNDS: usize = 16;
+
+/// Advances the paused clock by one millisecond.
+///
+/// On its own, tokio would jump to the next timeout whenever all tasks wait for sockets. With this
+/// step always pending, it handles all ready sockets once per millisecond instead. The clock never
+/// runs faster than real time, so that the kernel's own delays, such as delayed ACKs, do not grow.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a timer would not wait in real time"
+)]
+async fn advance_clock() {
+    std::thread::sleep(Duration::from_millis(1));
+    sleep_ms(1).await;
+}
+
 /// A test resolver with its inline forwarder, cache and metrics registry.
 pub(crate) struct ResolverFixture {
-    pub(crate) inline: InlineForwarderThread,
+    pub(crate) inline: InlineWorker,
     pub(crate) cache: Option<Arc<ResponseCache>>,
     pub(crate) resolver: Resolver,
     pub(crate) context: ForwardContext,
@@ -193,6 +219,8 @@ impl ResolverFixture {
         cache: Option<CacheConfig>,
         configs: &[ForwardConfig],
     ) -> Self {
+        // Building a stanza may resolve host names, which needs the clock.
+        let inline = InlineWorker::start();
         let (context, registry) = context();
         let mut stanzas = Vec::new();
         for config in configs {
@@ -204,7 +232,7 @@ impl ResolverFixture {
         }
         let cache = cache.map(|cache| ResponseCache::new(cache, &CacheLabels::default(), &context));
         Self {
-            inline: InlineForwarderThread::start(),
+            inline,
             resolver: Resolver::new(cache.clone(), stanzas, &context),
             cache,
             context,
