@@ -31,6 +31,8 @@ struct StartupState {
     reported: CancellationToken,
     /// The time at which all sources had reported.
     reported_at: OnceLock<Instant>,
+    /// The time at which the startup phase ended, if there was one.
+    finished_at: OnceLock<Instant>,
 }
 
 /// At least one source has not reported, so queries for unknown names wait.
@@ -64,6 +66,7 @@ impl StartupProgress {
     /// Ends the startup phase: all sources have loaded, or will not do so soon.
     pub fn finish(&self) {
         self.0.reported_at.get_or_init(Instant::now);
+        self.0.finished_at.get_or_init(Instant::now);
         self.0.stage.fetch_max(OVER, Ordering::AcqRel);
         self.0.reported.cancel();
     }
@@ -82,8 +85,14 @@ impl StartupProgress {
     /// Returns whether a name that was missing from the table at time `at` may still appear or may
     /// have appeared since. Sources update the table before they report.
     pub(crate) fn was_waiting(&self, at: std::time::Instant) -> bool {
-        let reported_at = self.0.reported_at.get();
-        self.is_waiting() || reported_at.is_some_and(|reported| at < reported.into_std())
+        // The stage is read first, because it changes after the time has been set.
+        self.is_waiting() || is_later(&self.0.reported_at, at)
+    }
+
+    /// Returns whether the startup phase had ended at time `at`, so that a lookup since then has
+    /// seen the names of all sources.
+    pub(crate) fn was_over(&self, at: std::time::Instant) -> bool {
+        self.is_over() && !is_later(&self.0.finished_at, at)
     }
 
     /// Waits until a name should be looked up again.
@@ -94,18 +103,8 @@ impl StartupProgress {
 
     /// Caps the TTLs of a response until the startup phase has ended.
     pub(crate) fn shorten_ttls(&self, response: &mut [u8]) {
-        if self.is_over() {
-            return;
-        }
-        // This server wrote the response, so it parses and any OPT record is last. The parsed copy
-        // omits the OPT record, and its header does not count it.
-        let Ok(mut message) = Message::parse(response.to_vec()) else {
-            return;
-        };
-        message.map_ttls(|ttl| ttl.min(MAX_TTL));
-        let records = response.iter_mut().zip(message.wire()).skip(HEADER_LEN);
-        for (octet, changed) in records {
-            *octet = *changed;
+        if !self.is_over() {
+            cap_ttls(response);
         }
     }
 
@@ -115,6 +114,7 @@ impl StartupProgress {
             until,
             reported: CancellationToken::new(),
             reported_at: OnceLock::new(),
+            finished_at: OnceLock::new(),
         }))
     }
 }
@@ -123,6 +123,25 @@ impl Default for StartupProgress {
     /// Returns a handle whose startup phase has already ended.
     fn default() -> Self {
         Self::with_stage(OVER, Instant::now())
+    }
+}
+
+/// Returns whether `event` has happened, and after `at`.
+fn is_later(event: &OnceLock<Instant>, at: std::time::Instant) -> bool {
+    event.get().is_some_and(|event| at < event.into_std())
+}
+
+/// Caps the TTLs of a response that sources which are still loading may make obsolete.
+pub(crate) fn cap_ttls(response: &mut [u8]) {
+    // This server wrote the response, so it parses and any OPT record is last. The parsed copy
+    // omits the OPT record, and its header does not count it.
+    let Ok(mut message) = Message::parse(response.to_vec()) else {
+        return;
+    };
+    message.map_ttls(|ttl| ttl.min(MAX_TTL));
+    let records = response.iter_mut().zip(message.wire()).skip(HEADER_LEN);
+    for (octet, changed) in records {
+        *octet = *changed;
     }
 }
 

@@ -29,6 +29,7 @@ use crate::ResponseRewriter;
 use crate::RuntimeBlock;
 use crate::Stage;
 use crate::StageResult;
+use crate::block::startup::cap_ttls;
 use crate::local;
 use crate::pipeline::QueryContext;
 use crate::pipeline::QueryProgress;
@@ -238,7 +239,8 @@ impl<'a> StageRunner<'a> {
         let is_denied = matches!(&done, Done(outcome) if outcome.rcode == Some(Rcode::NXDOMAIN));
         let startup = self.block.startup();
         let Query { qname, qtype, .. } = self.query;
-        if !is_denied || startup.is_over() {
+        // Startup may have ended during the lookup, so its state before the lookup counts.
+        if !is_denied || startup.was_over(self.received.snapshot_time) {
             return Some(done);
         }
         let mut layers = self.block.local().iter();
@@ -250,7 +252,7 @@ impl<'a> StageRunner<'a> {
                 pending.retry_after(WaitCondition::Sources(startup.clone())),
             ));
         }
-        startup.shorten_ttls(out);
+        cap_ttls(out);
         Some(done)
     }
 

@@ -10,6 +10,7 @@ use portolan_proto::RrsetRef;
 
 use super::StageRunner;
 use crate::Stage;
+use crate::block::startup::cap_ttls;
 use crate::local;
 use crate::local::ChainEnd;
 use crate::local::LocalLayer;
@@ -175,7 +176,9 @@ impl StageRunner<'_> {
         let negative =
             NegativeSoaParams::for_name(&self.query.qname, layer, self.snapshot.serial());
         writer::negative(out, self.query, &self.params, rcode, &[], negative);
-        self.block.startup().shorten_ttls(out);
+        if !self.block.startup().was_over(self.received.snapshot_time) {
+            cap_ttls(out);
+        }
         QueryOutcome::answered(layer.plugin, rcode)
     }
 }

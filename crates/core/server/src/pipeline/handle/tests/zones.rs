@@ -14,6 +14,7 @@ use crate::FilterVerdict;
 use crate::QueryFilter;
 use crate::ServedZones;
 use crate::Stage;
+use crate::StageResult;
 use crate::ZoneStage;
 use crate::testing::AnswersOnlyFilter;
 
@@ -319,5 +320,68 @@ impl QueryFilter for UdpLimitFilter {
 
     fn udp_limit(&self) -> Option<u16> {
         Some(self.0)
+    }
+}
+
+/// A zone stage during whose lookup the startup phase ends.
+#[derive(Debug)]
+struct FinishingStage(ZoneStage, StartupProgress);
+
+impl Stage for FinishingStage {
+    fn plugin(&self) -> &'static str {
+        self.0.plugin()
+    }
+
+    fn answer(&self, request: &DnsRequest<'_>) -> StageResult {
+        let result = self.0.answer(request);
+        self.1.finish();
+        result
+    }
+}
+
+fn begin_startup() -> StartupProgress {
+    StartupProgress::begin(tokio::time::Instant::now() + Duration::from_mins(1))
+}
+
+/// Returns a block with the zone `a.test`, whose first lookup ends `startup`.
+fn finishing_block(startup: StartupProgress) -> BlockComponents {
+    let finishing = FinishingStage(stage(&[("a.test", "")], &[]), startup.clone());
+    BlockComponents {
+        zones: vec![Arc::new(finishing)],
+        startup,
+        ..block(vec![layer(0)])
+    }
+}
+
+#[test]
+fn a_zone_denial_is_retried_if_startup_ends_during_the_lookup() {
+    let shared = shared(table(&[]));
+    let routing = routing(finishing_block(begin_startup()));
+    let message = query("x.a.test", Rtype::A);
+    let run = || {
+        let received = received(&message, Transport::Udp);
+        let (snapshot, out) = (shared.table.load(), &mut Vec::new());
+        handle(
+            &shared, &routing, &snapshot, &received, out, &mut None, None,
+        )
+    };
+    assert!(matches!(run(), HandleResult::Resolve(_)));
+    assert!(matches!(run(), HandleResult::Respond));
+}
+
+#[test]
+fn a_denial_has_a_short_ttl_if_startup_ends_during_the_lookup() {
+    let shared = shared(table(&[]));
+    // The first name is denied by the zone, the second by the local layer.
+    for (qname, usual_ttl) in [("x.a.test", 60), ("x.b.test", 30)] {
+        let startup = begin_startup();
+        startup.report();
+        let routing = routing(finishing_block(startup));
+        for expected in [5, usual_ttl] {
+            let response = run_query(&shared, &routing, qname, Rtype::A).unwrap();
+            assert_eq!(response.rcode(), Rcode::NXDOMAIN, "{qname}");
+            let ttls: Vec<u32> = response.records().map(|record| record.ttl).collect();
+            assert_eq!(ttls, [expected], "{qname}");
+        }
     }
 }
