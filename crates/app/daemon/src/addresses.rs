@@ -19,16 +19,3 @@ pub(crate) fn from_rdata(rdata: &[u8]) -> Option<IpAddr> {
     v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
         .ok()
 }
-
-pub(crate) fn listeners(
-    bind: &[portolan_config::Located<Bind>],
-    scheme: portolan_config::Scheme,
-    port: u16,
-) -> anyhow::Result<
-    std::collections::BTreeMap<
-        portolan_server::ListenAddr,
-        Option<portolan_corefile::location::ConfigLocation>,
-    >,
-> {
-    Ok(portolan_server::bind::listeners(bind, scheme, port)?)
-}
