@@ -2,7 +2,6 @@
 //! upstreams.
 
 mod pool;
-mod transfer;
 mod tsig;
 mod view;
 mod zones;
@@ -10,6 +9,9 @@ mod zones;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_authority::LocalNames;
+use portolan_authority::ZoneServices;
+use portolan_authority::active_zones::ActiveZones;
 use portolan_basic::CounterRegistry;
 use portolan_basic::Handlers;
 use portolan_basic::InstallContext;
@@ -26,12 +28,8 @@ use portolan_tsig::TsigKeyring;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub(crate) use self::transfer::TransferServices;
 pub(crate) use self::tsig::keys;
-pub(crate) use self::zones::LocalNames;
-pub(crate) use self::zones::ZoneServices;
 pub(crate) use self::zones::check as check_zones;
-use crate::active_zones::ActiveZones;
 
 /// The query filters, stages and response filters of a server block, each in execution order.
 pub(crate) struct BlockPipeline {
@@ -57,8 +55,6 @@ pub(crate) struct BlockPipeline {
 pub(crate) struct ZoneContext<'a> {
     /// The services that load zones.
     pub(crate) zones: &'a ZoneServices,
-    /// The state shared by all zone transfers.
-    pub(crate) transfers: &'a TransferServices,
     /// The TSIG keys of all blocks.
     pub(crate) keys: Arc<TsigKeyring>,
     /// The pools of the block, with the addresses of their host names.
@@ -88,13 +84,15 @@ impl BlockPipeline {
         );
         let zones = context
             .zones
-            .serve(block, local, pools.clone(), &context.keys, tasks, stop)
+            .serve(
+                zones::directives(block),
+                local,
+                pools.clone(),
+                &context.keys,
+                tasks,
+                (context.activated, stop),
+            )
             .await?;
-        let transfers = zones.as_ref().and_then(|zones| {
-            let period = (context.activated, stop);
-            let parts = context.transfers;
-            parts.transfers(block, zones, &context.keys, tasks, period)
-        });
         let mut handlers = block.basic.install(&InstallContext {
             view: block.view_name(),
             counters,
@@ -107,6 +105,7 @@ impl BlockPipeline {
         Ok(Self {
             view: view::view(block),
             handlers,
+            transfers: zones.as_ref().and_then(|zones| zones.transfers.clone()),
             notified: zones.as_ref().and_then(|zones| zones.notified.clone()),
             active_zones: zones
                 .as_ref()
@@ -114,7 +113,6 @@ impl BlockPipeline {
                 .unwrap_or_default(),
             zones: gateways.wrap(zones.map(|zones| zones.stage)),
             tsig: tsig::tsig(block, &context.keys),
-            transfers,
             query_timeout: block.cancel.as_ref().map(|cancel| cancel.value),
         })
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use portolan_authority::ZoneServices;
 use portolan_basic::CounterRegistry;
 use portolan_certificates::CertificateWatcher;
 use portolan_dnstap::DnstapOutputs;
@@ -31,12 +32,11 @@ use crate::clusters::ActiveClusters;
 use crate::flush::ActiveCaches;
 use crate::memory;
 use crate::network::NetworkMonitor;
-use crate::pipeline::TransferServices;
-use crate::pipeline::ZoneServices;
 use crate::publish::Publishers;
 use crate::source::LayerAllocator;
 use crate::source::SourceDirectives;
 use crate::source::SourceServices;
+use crate::version::BUILD_TIME;
 
 /// The process-wide services that outlive reloads and are shared by all generations.
 pub(crate) struct SharedServices {
@@ -81,8 +81,6 @@ pub(crate) struct SharedServices {
     pub(crate) socket_budget: forward::SocketBudget,
     /// The services that load zones and keep them up to date.
     pub(crate) zones: ZoneServices,
-    /// The state shared by all zone transfers.
-    pub(crate) transfers: TransferServices,
     /// Tracks the background tasks of upstreams, caches and logs.
     pub(crate) tasks: TaskTracker,
     /// Cancels the background tasks at shutdown.
@@ -128,12 +126,10 @@ impl SharedServices {
             &["server", "zone", "view", "name"],
         )?;
         registry.register(Box::new(plugin_enabled.clone()))?;
-        let transfers = TransferServices::new(registry)?;
-        let copies = transfers.secondary_shared();
         let zones = ZoneServices::new(
             Arc::clone(&table),
             builder.clone(),
-            copies,
+            BUILD_TIME,
             registry,
             &tasks,
             &stop,
@@ -185,7 +181,6 @@ impl SharedServices {
             pending: limits.pending,
             socket_budget: forward::SocketBudget::from_limits(descriptors, memory, cores()),
             zones,
-            transfers,
             tasks,
             stop,
             layers: LayerAllocator::default(),

@@ -32,7 +32,7 @@ pub use self::setup::Primary;
 pub use self::setup::SecondaryZones;
 pub use self::setup::setup;
 pub use self::store::ZoneStore;
-pub use self::zone_set::SecondaryShared;
+pub(crate) use self::zone_set::SecondaryShared;
 pub(crate) use self::zone_set::SecondaryZoneSet;
 use crate::directive_zones::DirectiveZones;
 use crate::directive_zones::SerialSource;

@@ -13,6 +13,7 @@ use portolan_server::ResponseFilter;
 use portolan_server::ServedZones;
 use portolan_server::Stage;
 use portolan_server::StartupProgress;
+use portolan_server::TransferHandler;
 use portolan_server::ZoneStage;
 use portolan_table::RecordTable;
 use portolan_table::writer::BuilderHandle;
@@ -38,10 +39,10 @@ use crate::file::ZoneFile;
 use crate::file::ZoneFileTasks;
 use crate::file::auto::ZoneDirectory;
 use crate::k8s_gateway;
-use crate::secondary::SecondaryShared;
 use crate::secondary::SecondaryTasks;
 use crate::secondary::SecondaryZones;
 use crate::transfer::Transfer;
+use crate::transfer::TransferServices;
 use crate::transfer::TransferredZones;
 use crate::transfer::secondaries::BlockSecondaries;
 use crate::zone;
@@ -59,6 +60,8 @@ pub struct ZoneServices {
     builder: BuilderHandle,
     /// The serials assigned so far.
     serials: SerialRegistry,
+    /// The shared state of `transfer` directives.
+    transfers: TransferServices,
     /// The shared state of `dnssec` directives.
     signing: SigningServices,
     /// The zone metrics.
@@ -108,8 +111,8 @@ pub struct LocalNames<'a> {
 
 /// The zones of a server block.
 pub struct BlockZones {
-    /// The zone versions that are transferred to secondaries.
-    pub transferred: TransferredZones,
+    /// The handler of outgoing zone transfers, if the block has a `transfer` directive.
+    pub transfers: Option<Arc<TransferHandler>>,
     /// The zones, for the console.
     pub active: ActiveZones,
     /// The stage that answers queries from the zones.
@@ -128,18 +131,19 @@ impl ZoneServices {
     pub fn new(
         table: Arc<RecordTable>,
         builder: BuilderHandle,
-        secondary_shared: SecondaryShared,
         build_time: &str,
         metrics: &Registry,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
+        let transfers = TransferServices::new(metrics)?;
         Ok(Self {
             files: ZoneFileTasks::new(tasks, stop),
-            secondary_zones: SecondaryTasks::new(secondary_shared, tasks, stop),
+            secondary_zones: SecondaryTasks::new(transfers.secondary_shared(), tasks, stop),
             table,
             builder,
             serials: SerialRegistry::default(),
+            transfers,
             signing: SigningServices::new(metrics, build_time)?,
             families: ZoneMetrics::register(metrics)?,
         })
@@ -156,7 +160,8 @@ impl ZoneServices {
     }
 
     /// Builds the zones of a block, merged with its local names, and keeps them updated until
-    /// `stop` is cancelled. Returns `None` if the block has no zones.
+    /// `stop` is cancelled. Secondaries are not notified before `activated` is cancelled. Returns
+    /// `None` if the block has no zones.
     ///
     /// # Errors
     ///
@@ -168,7 +173,7 @@ impl ZoneServices {
         pools: Option<Arc<dyn ResponseFilter>>,
         keys: &TsigKeyring,
         tasks: &TaskTracker,
-        stop: &CancellationToken,
+        (activated, stop): (&CancellationToken, &CancellationToken),
     ) -> anyhow::Result<Option<BlockZones>> {
         let block_keys = block.keys.iter().map(|key| format!("{:?}", key.value));
         let block_id: String = block_keys.chain([block.view.to_owned()]).collect();
@@ -269,8 +274,11 @@ impl ZoneServices {
                 .with_selector(pools)
                 .with_signing(signing),
         );
+        let transfers =
+            self.transfers
+                .handler(block.transfer, &transferred, keys, tasks, (activated, stop));
         Ok(Some(BlockZones {
-            transferred,
+            transfers,
             active,
             stage,
             notified,

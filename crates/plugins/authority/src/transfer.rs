@@ -46,7 +46,7 @@ use crate::secondary::SecondaryZoneSet;
 use crate::secondary::expiry::ExpiryMetrics;
 
 /// The limits, metrics and journals that all zone transfers share across reloads.
-pub struct TransferServices {
+pub(crate) struct TransferServices {
     /// Limits the number of concurrent outgoing transfers.
     limiter: Arc<TransferLimiter>,
     /// Counts finished transfers.
@@ -61,7 +61,7 @@ pub struct TransferServices {
 }
 
 /// The zones of one block in the form that secondaries receive.
-pub struct TransferredZones {
+pub(crate) struct TransferredZones {
     /// The published versions, fully signed if `dnssec` applies.
     pub(crate) served: ServedZones,
     /// Zones at or below these names are always transferred in full, never incrementally.
@@ -72,11 +72,7 @@ pub struct TransferredZones {
 
 impl TransferServices {
     /// Creates the shared state and registers its metrics.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the registry already contains one of the metrics.
-    pub fn new(registry: &Registry) -> anyhow::Result<Self> {
+    pub(crate) fn new(registry: &Registry) -> anyhow::Result<Self> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
             let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
             registry.register(Box::new(counter.clone()))?;
@@ -100,7 +96,7 @@ impl TransferServices {
     }
 
     /// Creates the limits and metrics that all secondary zones share.
-    pub fn secondary_shared(&self) -> SecondaryShared {
+    pub(crate) fn secondary_shared(&self) -> SecondaryShared {
         SecondaryShared {
             transfer_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_TRANSFERS)),
             query_permits: Arc::new(Semaphore::new(SecondaryZoneSet::MAX_CONCURRENT_QUERIES)),
@@ -113,7 +109,7 @@ impl TransferServices {
     /// Builds the handler of a block's outgoing transfers, or returns `None` if it has no
     /// `transfer` directive. Secondaries are notified from the time `activated` is cancelled until
     /// `stop` is.
-    pub fn handler(
+    pub(crate) fn handler(
         &self,
         directives: &[Located<Transfer>],
         zones: &TransferredZones,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use portolan_authority::LocalNames;
 use portolan_config as config;
 use portolan_config::Scheme;
 use portolan_config::ServerBlock;
@@ -36,7 +37,6 @@ use crate::hooks::ErrorHook;
 use crate::hooks::QueryLogs;
 use crate::pipeline;
 use crate::pipeline::BlockPipeline;
-use crate::pipeline::LocalNames;
 use crate::pipeline::ZoneContext;
 use crate::publish;
 use crate::services::SharedServices;
@@ -135,7 +135,6 @@ impl<'a> GenerationBuilder<'a> {
         let counters = &self.parts.directive_counters;
         let zone_context = ZoneContext {
             zones: &self.parts.zones,
-            transfers: &self.parts.transfers,
             keys: Arc::clone(&self.keys),
             pools: pools.map(|it| it.resolved()).unwrap_or_default(),
             activated: &self.next.activated,

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use portolan_authority::active_zones::has_zones;
+use portolan_authority::zone::aliases;
+use portolan_authority::zone::rebase;
 use portolan_config::ServerBlock;
 use portolan_pool::SharedPool;
 use portolan_server::ResponseFilter;
-
-use super::zones::aliases;
-use super::zones::rebase;
-use crate::active_zones::has_zones;
 
 /// Returns the response filter for a block's pools, or `None` if they need none.
 pub(super) fn response_filter(
@@ -16,7 +15,7 @@ pub(super) fn response_filter(
     resolved: &[SharedPool],
 ) -> Option<Arc<dyn ResponseFilter>> {
     let has_zones = block.handlers().into_iter().any(has_zones);
-    let aliases = aliases(block);
+    let aliases = aliases(&block.zone);
     portolan_pool::response_filter(&block.pool, resolved, has_zones, |name| {
         let names = aliases
             .iter()

@@ -46,7 +46,7 @@ pub(crate) struct SecondaryZoneSet {
 
 /// The concurrency limits and metrics that all secondary zones of a process share.
 #[derive(Clone, Debug)]
-pub struct SecondaryShared {
+pub(crate) struct SecondaryShared {
     /// The semaphore that limits concurrent zone transfers.
     pub(crate) transfer_permits: Arc<Semaphore>,
     /// The semaphore that limits concurrent SOA queries.
