@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_authority::LocalNames;
+use portolan_authority::ZoneDirectives;
 use portolan_authority::ZoneServices;
 use portolan_authority::active_zones::ActiveZones;
 use portolan_basic::CounterRegistry;
@@ -85,7 +86,7 @@ impl BlockPipeline {
         let zones = context
             .zones
             .serve(
-                zones::directives(block),
+                zone_directives(block),
                 local,
                 pools.clone(),
                 &context.keys,
@@ -115,5 +116,24 @@ impl BlockPipeline {
             tsig: tsig::tsig(block, &context.keys),
             query_timeout: block.cancel.as_ref().map(|cancel| cancel.value),
         })
+    }
+}
+
+/// Borrows the directives that determine a block's zones.
+fn zone_directives(block: &ServerBlock) -> ZoneDirectives<'_> {
+    ZoneDirectives {
+        file: &block.file,
+        auto: &block.auto,
+        zone: &block.zone,
+        secondary: &block.secondary,
+        k8s_gateway: block.answering_gateways().collect(),
+        transfer: &block.transfer,
+        dnssec: block.dnssec.as_ref(),
+        has_dynamic_names: block.docker_cluster.is_some()
+            || !block.pool.is_empty()
+            || block.answering_gateways().next().is_some(),
+        keys: &block.keys,
+        view: block.view_name(),
+        bind: &block.bind,
     }
 }

@@ -102,7 +102,5 @@ pub use zones::ZoneStage;
 pub use zones::served::ServedZones;
 pub use zones::signing::SigningJob;
 pub use zones::signing::SigningQueue;
-pub use zones::transfer::TransferClient;
 pub use zones::transfer::TransferHandler;
 pub use zones::transfer::TransferLimiter;
-pub use zones::transfer::TransferRule;

@@ -7,6 +7,7 @@ use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
+use portolan_server::ListenAddr;
 use portolan_server::LocalLayer;
 use portolan_server::NotifyHandler;
 use portolan_server::ResponseFilter;
@@ -15,6 +16,8 @@ use portolan_server::Stage;
 use portolan_server::StartupProgress;
 use portolan_server::TransferHandler;
 use portolan_server::ZoneStage;
+use portolan_server::bind;
+use portolan_server::bind::Bind;
 use portolan_table::RecordTable;
 use portolan_table::writer::BuilderHandle;
 use portolan_telemetry::readiness_gate::ReadinessGate;
@@ -90,11 +93,8 @@ pub struct ZoneDirectives<'a> {
     pub keys: &'a [Located<ServerBlockKey>],
     /// The name of the block's view, or an empty string.
     pub view: &'a str,
-    /// A text that identifies the block's keys and bind addresses across reloads.
-    pub endpoint_id: String,
-    /// A function that returns the `server` label of the block's metrics. It is called only if the
-    /// block has zones, because it may have to list the network interfaces.
-    pub server_label: Box<dyn Fn() -> anyhow::Result<String> + Send + Sync + 'a>,
+    /// The `bind` directives.
+    pub bind: &'a [Located<Bind>],
 }
 
 /// The local name sources of a block, which are merged into its zones.
@@ -227,13 +227,14 @@ impl ZoneServices {
         let serials = self
             .serials
             .for_block(block_id, secondaries.clone(), ClockReading::now());
-        let server = (block.server_label)()?;
+        let server = block.server_label()?;
+        let endpoint_id = format!("{:?} {:?}", block.keys, block.bind);
         let families = self.families.for_block(&server, block.view);
         let (signers, signing, transferred) = match block.dnssec {
             Some(dnssec) => {
                 presigned::refuse_to_sign(dnssec, &directive_zones)?;
                 let context = SigningContext {
-                    id: format!("{} {}", block.endpoint_id, block.view),
+                    id: format!("{endpoint_id} {}", block.view),
                     server: &server,
                     transfer: block.transfer,
                     layers: local.layers,
@@ -256,7 +257,7 @@ impl ZoneServices {
         let transferred = TransferredZones {
             served: transferred,
             always_axfr: signed.map(|it| it.zones.clone()).unwrap_or_default(),
-            endpoint_id: block.endpoint_id,
+            endpoint_id,
         };
         let assembly = ZoneAssembler::new(
             directive_zones,
@@ -283,5 +284,18 @@ impl ZoneServices {
             stage,
             notified,
         }))
+    }
+}
+
+impl ZoneDirectives<'_> {
+    /// Returns the `server` label of the block's metrics: its first listener.
+    fn server_label(&self) -> anyhow::Result<String> {
+        let first = self.keys.first();
+        let (scheme, port) = first
+            .map(|key| (key.value.scheme, key.value.port))
+            .unwrap_or_default();
+        let listeners = bind::listeners(self.bind, scheme, port)?;
+        let label = listeners.keys().next().map(ListenAddr::label);
+        Ok(label.unwrap_or_default())
     }
 }

@@ -6,6 +6,7 @@ mod notifier;
 mod notify_queue;
 mod notify_target;
 mod problems;
+mod rules;
 pub(crate) mod secondaries;
 mod setup;
 
@@ -16,14 +17,11 @@ use std::sync::PoisonError;
 use std::sync::Weak;
 
 use arc_swap::ArcSwap;
-use ipnet::IpNet;
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
 use portolan_server::ServedZones;
-use portolan_server::TransferClient;
 use portolan_server::TransferHandler;
 use portolan_server::TransferLimiter;
-use portolan_server::TransferRule;
 use portolan_tsig::TsigKeyring;
 use portolan_zone::JournalSet;
 use prometheus::IntCounterVec;
@@ -136,15 +134,14 @@ impl TransferServices {
             notifier.run(versions).await;
         };
         tasks.spawn(stop.clone().run_until_cancelled_owned(notify));
-        let rules = directives.iter().map(|transfer| TransferRule {
-            zones: transfer.zones.clone(),
-            clients: transfer.to.iter().map(client).collect(),
-        });
+        let rules: Vec<Transfer> = directives.iter().map(|it| it.value.clone()).collect();
         Some(Arc::new(TransferHandler {
             zones: zones.served.clone(),
             always_axfr: zones.always_axfr.clone(),
             journals,
-            rules: rules.collect(),
+            is_allowed: Box::new(move |apex, client, key| {
+                rules::is_allowed(&rules, apex, client, key)
+            }),
             limiter: Arc::clone(&self.limiter),
             count: self.transfers.clone(),
         }))
@@ -160,18 +157,6 @@ impl TransferServices {
         let journals = Arc::new(ArcSwap::default());
         known.insert(endpoint_id.to_owned(), Arc::downgrade(&journals));
         journals
-    }
-}
-
-/// Translates a `to` entry into a client that may transfer zones.
-fn client(to: &TransferGrant) -> TransferClient {
-    TransferClient {
-        network: match to.clients {
-            TransferClients::Any => None,
-            TransferClients::Network(network) => Some(network),
-            TransferClients::Server(server) => Some(IpNet::from(server.ip())),
-        },
-        key: to.key.as_ref().map(|key| key.value.clone()),
     }
 }
 

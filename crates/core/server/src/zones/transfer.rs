@@ -1,10 +1,10 @@
-//! The `transfer` directive: zones for secondaries (RFC 5936, RFC 1995).
+//! Outgoing zone transfers (RFC 5936, RFC 1995).
 
 mod limiter;
-mod rules;
 mod sending;
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -17,8 +17,6 @@ use portolan_zone::TransferContent;
 use portolan_zone::Zone;
 use portolan_zone::is_newer;
 use prometheus::IntCounterVec;
-pub use rules::TransferClient;
-pub use rules::TransferRule;
 pub(crate) use sending::OutgoingTransfer;
 
 use crate::DnsRequest;
@@ -33,13 +31,15 @@ pub struct TransferHandler {
     /// Zones within these are always sent in full, because a client may have got different records
     /// with the same serial from another server.
     pub always_axfr: Vec<Name>,
-    /// The rules that decide which clients may transfer which zones.
-    pub rules: Vec<TransferRule>,
+    /// Decides whether a zone may be transferred to a client address with a TSIG key.
+    pub is_allowed: Box<AccessCheck>,
     /// The limit on concurrent transfers.
     pub limiter: Arc<TransferLimiter>,
     /// `portolan_transfers_total`: zone, direction, kind, result.
     pub count: IntCounterVec,
 }
+
+type AccessCheck = dyn Fn(&Name, IpAddr, Option<&Name>) -> bool + Send + Sync;
 
 /// The decision on a zone transfer request.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl TransferHandler {
         let zones = Arc::clone(&self.zones.versions().borrow());
         let is_axfr = request.query.qtype == Rtype::AXFR;
         let requested_kind = if is_axfr { "axfr" } else { "ixfr" };
-        if !rules::is_allowed(&self.rules, &apex, request.client.ip(), key) {
+        if !(self.is_allowed)(&apex, request.client.ip(), key) {
             if zones.zone(&apex).is_some() {
                 self.count(&apex, requested_kind, "refused");
             }
@@ -141,9 +141,7 @@ impl TransferHandler {
 
 impl fmt::Debug for TransferHandler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TransferHandler")
-            .field("rules", &self.rules)
-            .finish_non_exhaustive()
+        f.debug_struct("TransferHandler").finish_non_exhaustive()
     }
 }
 
@@ -181,7 +179,7 @@ mod tests {
             zones: ServedZones::default(),
             journals: Arc::new(ArcSwap::from_pointee(journals)),
             always_axfr: Vec::new(),
-            rules: Vec::new(),
+            is_allowed: Box::new(|_, _, _| false),
             limiter: Arc::default(),
             count: IntCounterVec::new(Opts::new("transfers", "Transfers."), &[]).unwrap(),
         }

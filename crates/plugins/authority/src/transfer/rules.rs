@@ -2,36 +2,20 @@
 
 use std::net::IpAddr;
 
-use ipnet::IpNet;
 use portolan_proto::Name;
 
-/// A rule that lists the clients which may transfer a set of zones.
-#[derive(Clone, Debug)]
-pub struct TransferRule {
-    /// The rule applies to zones at or below these names.
-    pub zones: Vec<Name>,
-    /// The clients that may transfer those zones.
-    pub clients: Vec<TransferClient>,
-}
+use super::setup::Transfer;
+use super::setup::TransferClients;
 
-/// A client that is allowed to transfer zones, identified by network and TSIG key.
-#[derive(Clone, Debug)]
-pub struct TransferClient {
-    /// The client's network; `None` for any address.
-    pub network: Option<IpNet>,
-    /// The TSIG key that the request must be signed with; `None` if none is required.
-    pub key: Option<Name>,
-}
-
-/// Returns whether a client may transfer the zone `apex`. The rule with the closest zone decides,
-/// and among equally close rules the first.
+/// Returns whether a client may transfer the zone `apex`. The directive with the closest zone
+/// decides, and among equally close directives the first.
 pub(super) fn is_allowed(
-    rules: &[TransferRule],
+    rules: &[Transfer],
     apex: &Name,
     client: IpAddr,
     key: Option<&Name>,
 ) -> bool {
-    let closeness = |rule: &&TransferRule| {
+    let closeness = |rule: &&Transfer| {
         let zones = rule.zones.iter().filter(|zone| apex.is_within(zone));
         zones.map(|zone| 1 + zone.label_count()).max().unwrap_or(0)
     };
@@ -39,27 +23,36 @@ pub(super) fn is_allowed(
     let closest = rules.iter().rev().max_by_key(closeness);
     let closest = closest.filter(|rule| closeness(rule) > 0);
     closest.is_some_and(|rule| {
-        let mut clients = rule.clients.iter();
-        clients.any(|known| {
-            known
-                .network
-                .is_none_or(|network| network.contains(&client))
-                && known.key.as_ref().is_none_or(|known| key == Some(known))
+        rule.to.iter().any(|grant| {
+            let is_listed = match grant.clients {
+                TransferClients::Any => true,
+                TransferClients::Network(network) => network.contains(&client),
+                TransferClients::Server(server) => server.ip() == client,
+            };
+            is_listed && grant.key.as_deref().is_none_or(|known| key == Some(known))
         })
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use portolan_corefile::position::Located;
+    use portolan_corefile::position::SourcePosition;
 
-    fn rule(zone: &str, network: &str, key: &str) -> TransferRule {
-        TransferRule {
+    use super::*;
+    use crate::transfer::TransferGrant;
+
+    fn rule(zone: &str, network: &str, key: &str) -> Transfer {
+        let position = SourcePosition::start_of("Corefile");
+        Transfer {
             zones: vec![zone.parse().unwrap()],
-            clients: vec![TransferClient {
-                network: network.parse().ok(),
-                key: key.parse().ok(),
+            to: vec![TransferGrant {
+                clients: network
+                    .parse()
+                    .map_or(TransferClients::Any, TransferClients::Network),
+                key: key.parse().ok().map(|key| Located::new(key, &position)),
             }],
+            source: None,
         }
     }
 
