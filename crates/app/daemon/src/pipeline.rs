@@ -4,7 +4,6 @@
 mod pool;
 mod tsig;
 mod view;
-mod zones;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +29,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub(crate) use self::tsig::keys;
-pub(crate) use self::zones::check as check_zones;
 
 /// The query filters, stages and response filters of a server block, each in execution order.
 pub(crate) struct BlockPipeline {
