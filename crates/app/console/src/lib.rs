@@ -1,97 +1,144 @@
-//! The user-facing descriptions of the server: the JSON types of the API, and the sentences shared
-//! by the API, the command line and the web pages.
+//! The web console and the API under `/api/v1/`, which commands such as `explain`, `records` and
+//! `status` also use.
 //!
-//! Everything here is a pure function of its arguments. [`diagnose()`] finds the cause of an answer
-//! in [`QueryFacts`], which the caller gathers.
+//! The daemon creates a [`Console`] from [`ConsoleHandles`], and serves its routes. Apart from the
+//! traffic history nothing is precomputed: the data is collected for each request.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `http` | Routes, query parameters, pagination, the event stream and access control |
+//! | `api` | The JSON types that several endpoints share |
+//! | `active` | The active configuration, which the daemon replaces on each reload |
+//! | `explain` | How a query is answered and why: facts, diagnosis and steps |
+//! | `records` | The list of records, their owners, and why some are not served |
+//! | `sources` | The state of Docker engines, files, Kubernetes clusters and zones |
+//! | `status` | The summary, problems, traffic, upstreams, pools, members and publishers |
+//! | `page` | The HTML pages |
+//! | `text` | Helpers for sentences, and output for terminals |
 
 #![forbid(unsafe_code)]
 
-mod age;
-mod chart;
-mod columns;
-mod diagnose;
-mod facts;
-mod list;
+mod active;
+mod api;
+mod explain;
+mod http;
 mod page;
-mod phrase;
-mod pools;
-mod problem;
-mod publish;
 mod records;
-mod shape;
-mod signing;
-mod similar;
-mod special;
+mod sources;
 mod status;
-mod terminal;
-mod unsigned;
-mod url;
+mod text;
 
-pub use age::age;
-pub use chart::CHART_POINTS;
-pub use chart::ChartMarker;
-pub use chart::ChartSample;
-pub use columns::table;
-pub use diagnose::Diagnosis;
-pub use diagnose::diagnose;
-pub use facts::BypassedLocalName;
-pub use facts::CacheEntryFacts;
-pub use facts::ClientResult;
-pub use facts::ConfigRef;
-pub use facts::DeeperName;
-pub use facts::FormerOwner;
-pub use facts::HiddenTypes;
-pub use facts::KubernetesFailure;
-pub use facts::LocalData;
-pub use facts::NearMiss;
-pub use facts::NearMissReason;
-pub use facts::QueryFacts;
-pub use facts::SigningError;
-pub use facts::SigningFacts;
-pub use facts::UpstreamFacts;
-pub use facts::ZoneFacts;
-pub use facts::ZoneState;
-pub use list::ListPage;
-pub use list::PageRequest;
-pub use page::ChangeLine;
-pub use page::HEALTHY_ICON;
-pub use page::HomePageData;
-pub use page::MAX_CHANGES;
-pub use page::OPENAPI;
-pub use page::SCRIPT;
-pub use page::STYLE;
-pub use page::UNHEALTHY_ICON;
-pub use page::UpstreamLine;
-pub use page::explain_page;
-pub use page::home_page;
-pub use page::records_page;
-pub use phrase::count;
-pub use pools::PoolHostItem;
-pub use pools::PoolItem;
-pub use pools::PoolTargetItem;
-pub use pools::show_pools;
-pub use problem::ProblemItem;
-pub use publish::PublishFailure;
-pub use publish::PublishState;
-pub use publish::PublisherZoneStatus;
-pub use records::RecordFilter;
-pub use records::RecordPageBuilder;
-pub use shape::ExplainedQuery;
-pub use shape::Explanation;
-pub use shape::ExplanationStep;
-pub use shape::NameChangeItem;
-pub use shape::PublicationItem;
-pub use shape::RecordItem;
-pub use shape::RecordOwner;
-pub use shape::SecondaryCause;
-pub use shape::SourceItem;
-pub use shape::TopName;
-pub use shape::UpstreamItem;
-pub use similar::SimilarNames;
-pub use status::ServerStatus;
-pub use status::StatusOverview;
-pub use terminal::show_explanation;
-pub use terminal::show_records;
-pub use terminal::show_status;
-pub use url::escaped;
-pub use url::unescaped;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use portolan_cluster::ActiveClusters;
+use portolan_pool::PoolRegistry;
+pub use portolan_publish::PublicationItem;
+use portolan_publish::Publishers;
+use portolan_server::Server;
+use portolan_table::writer::BuilderHandle;
+use portolan_telemetry::metrics::MetricsRegistry;
+use portolan_telemetry::readiness::Readiness;
+use portolan_wan::WanMonitor;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+pub use self::active::ActiveConfig;
+pub use self::active::ConfigLayout;
+pub use self::active::block::ActiveBlock;
+pub use self::active::inspector::EngineHandle;
+pub use self::active::inspector::SourceInfo;
+pub use self::active::inspector::SourceInspector;
+pub use self::active::inspector::derived;
+pub use self::api::ExplainedQuery;
+pub use self::api::Explanation;
+pub use self::api::ExplanationStep;
+pub use self::api::NameChangeItem;
+pub use self::api::RecordItem;
+pub use self::api::RecordOwner;
+pub use self::api::SecondaryCause;
+pub use self::api::SourceItem;
+pub use self::api::TopName;
+pub use self::api::UpstreamItem;
+pub use self::http::flush::ActiveCaches;
+pub use self::http::flush::FlushReport;
+pub use self::http::flush::flush_path;
+pub use self::http::flush::flush_route;
+pub use self::http::list::ListPage;
+pub use self::http::url::escaped;
+pub use self::status::pools::item::PoolHostItem;
+pub use self::status::pools::item::PoolItem;
+pub use self::status::pools::item::PoolTargetItem;
+pub use self::status::pools::item::show_pools;
+pub use self::status::problems::item::ProblemItem;
+pub use self::status::summary::ServerStatus;
+pub use self::status::traffic::TrafficHistory;
+pub use self::status::wan::wan_page_route;
+pub use self::status::wan::wan_raw_route;
+pub use self::text::columns::table;
+pub use self::text::terminal::show_explanation;
+pub use self::text::terminal::show_records;
+pub use self::text::terminal::show_status;
+
+/// The request handler of the console and the API. Clones share their state.
+#[derive(Clone)]
+pub struct Console(Arc<ConsoleHandles>);
+
+/// Handles to the server components that the console reports on.
+pub struct ConsoleHandles {
+    /// The DNS server, which traces queries and holds the record table.
+    pub server: Arc<Server>,
+    /// The table builder, which knows the source of each record.
+    pub builder: BuilderHandle,
+    /// The active configuration.
+    pub active_config: ActiveConfig,
+    /// The running clusters.
+    pub clusters: ActiveClusters,
+    /// The running publishers.
+    pub publishers: Publishers,
+    /// The response caches, for flush requests.
+    pub caches: ActiveCaches,
+    /// The running pools.
+    pub pools: PoolRegistry,
+    /// The monitor of the public address.
+    pub wan: WanMonitor,
+    /// The readiness of the process.
+    pub readiness: Readiness,
+    /// The metrics, some of which the console shows.
+    pub metrics: MetricsRegistry,
+    /// Recent query statistics.
+    pub traffic: TrafficHistory,
+    /// The version of the program.
+    pub version: &'static str,
+    /// The time at which the server started.
+    pub started: SystemTime,
+    /// Replaces each secret of the configuration in a text with a placeholder.
+    pub redact: fn(&str) -> String,
+    /// Tracks the console's background tasks and event streams.
+    pub tasks: TaskTracker,
+    /// Cancels the console's tasks at shutdown.
+    pub stop: CancellationToken,
+}
+
+impl Console {
+    /// Creates the console, and spawns the tasks that sample traffic and report unreachable names.
+    pub fn new(handles: ConsoleHandles) -> Self {
+        let handles = Arc::new(handles);
+        let (tasks, stop) = (&handles.tasks, &handles.stop);
+        tasks.spawn(handles.traffic.clone().run(stop.clone()));
+        let check = records::unreachable::run(Arc::clone(&handles));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(check));
+        Self(handles)
+    }
+
+    /// Returns the display name of this host: its cluster member name if it has one, otherwise its
+    /// host name.
+    fn host(&self) -> String {
+        let members = self.0.clusters.members();
+        let own = members.into_iter().find(|member| member.state == "self");
+        own.map_or_else(
+            || self.0.active_config.load().host.clone(),
+            |member| member.name,
+        )
+    }
+}

@@ -1,69 +1,71 @@
 //! The web pages of the console: templates that escape all input, and their static assets.
 
+pub(crate) mod chart;
+mod handlers;
 mod view;
 
 use std::net::IpAddr;
 
 use askama::Template;
-pub use view::ChangeLine;
-use view::Headline;
-use view::LegendEntry;
-use view::PageLayout;
-use view::RecordLine;
-use view::StepLine;
-pub use view::UpstreamLine;
-use view::link;
+use portolan_publish::PublicationItem;
+use portolan_publish::PublisherZoneStatus;
 
-use crate::ChartMarker;
-use crate::ChartSample;
-use crate::Explanation;
-use crate::ListPage;
-use crate::PublicationItem;
-use crate::PublisherZoneStatus;
-use crate::RecordItem;
-use crate::ServerStatus;
-use crate::chart::chart;
-use crate::phrase::count;
-use crate::status::NO_NAMES;
+use self::chart::ChartMarker;
+use self::chart::ChartSample;
+use self::chart::chart;
+pub(crate) use self::view::ChangeLine;
+use self::view::Headline;
+use self::view::LegendEntry;
+use self::view::PageLayout;
+use self::view::RecordLine;
+use self::view::StepLine;
+pub(crate) use self::view::UpstreamLine;
+use self::view::link;
+use crate::api::Explanation;
+use crate::api::RecordItem;
+use crate::http::list::ListPage;
+use crate::status::summary::NO_NAMES;
+use crate::status::summary::ServerStatus;
+use crate::text::count;
 
 /// The style sheet of the console.
-pub const STYLE: &str = include_str!("../assets/style.css");
+pub(crate) const STYLE: &str = include_str!("../assets/style.css");
 
 /// The script that keeps an open page up to date.
-pub const SCRIPT: &str = include_str!("../assets/live.js");
+pub(crate) const SCRIPT: &str = include_str!("../assets/live.js");
 
 /// The `OpenAPI` description of the API.
-pub const OPENAPI: &str = include_str!("../assets/openapi.json");
+pub(crate) const OPENAPI: &str = include_str!("../assets/openapi.json");
 
 /// The SVG icon for a healthy server.
-pub const HEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
+pub(crate) const HEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
                         fill=\"#0a5674\" d=\"M0-12 2-2 12 0 2 2 0 12-2 2-12 0-2-2z\"/></svg>";
 
 /// The SVG icon for a server with problems.
-pub const UNHEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
+pub(crate) const UNHEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"-12 -12 24 24\"><path \
                           fill=\"#a8105f\" d=\"M0-12 2-2 12 0 2 2 0 12-2 2-12 0-2-2z\"/></svg>";
 
 /// The data that the console's home page shows in addition to the server status.
 #[derive(Clone, Debug, Default)]
-pub struct HomePageData {
+pub(crate) struct HomePageData {
     /// The samples for the query chart, oldest first.
-    pub samples: Vec<ChartSample>,
+    pub(crate) samples: Vec<ChartSample>,
     /// The label that gives a container a name; `None` without a Docker engine.
-    pub label: Option<String>,
+    pub(crate) label: Option<String>,
     /// The chart markers for added and removed names, newest first.
-    pub markers: Vec<ChartMarker>,
+    pub(crate) markers: Vec<ChartMarker>,
     /// The recently added and removed names, as lines of text.
-    pub changes: Vec<ChangeLine>,
+    pub(crate) changes: Vec<ChangeLine>,
     /// Each source of names, with its number of names or its error.
-    pub sources: Vec<(String, String)>,
+    pub(crate) sources: Vec<(String, String)>,
     /// The sum of the names of all sources, in which a name can count more than once.
-    pub names_by_source: usize,
+    pub(crate) names_by_source: usize,
     /// Whether the sources include zones, whose names are not counted.
-    pub has_zones: bool,
+    pub(crate) has_zones: bool,
     /// The upstreams and their states.
-    pub upstreams: Vec<UpstreamLine>,
+    pub(crate) upstreams: Vec<UpstreamLine>,
     /// The state of each publisher in each of its zones.
-    pub publishing: Vec<PublisherZoneStatus>,
+    pub(crate) publishing: Vec<PublisherZoneStatus>,
 }
 
 /// The template of the home page.
@@ -80,11 +82,11 @@ struct HomePage<'a> {
     /// The query chart as SVG.
     chart: String,
     /// The chart's legend with its numbers.
-    figures: Vec<LegendEntry>,
+    legend: Vec<LegendEntry>,
     /// The recently added and removed names.
     changes: &'a [ChangeLine],
     /// Each source of names, with its number of names or its error.
-    places: &'a [(String, String)],
+    sources: &'a [(String, String)],
     /// The sentences below the list of sources.
     total: String,
     upstreams: &'a [UpstreamLine],
@@ -127,7 +129,7 @@ struct RecordsPage<'a> {
 }
 
 /// Renders the home page as HTML.
-pub fn home_page(status: &ServerStatus, home: &HomePageData) -> String {
+pub(crate) fn home_page(status: &ServerStatus, home: &HomePageData) -> String {
     let last = home.changes.iter().find(|change| change.came);
     render(&HomePage {
         frame: PageLayout::new(&status.host, &status.title, !status.has_malfunctions()),
@@ -135,9 +137,9 @@ pub fn home_page(status: &ServerStatus, home: &HomePageData) -> String {
         question: last.map_or("", |change| &change.name),
         label: home.label.as_deref().filter(|_| status.title == NO_NAMES),
         chart: chart(&home.samples, &home.markers),
-        figures: LegendEntry::all(status),
+        legend: LegendEntry::all(status),
         changes: home.changes.get(..MAX_CHANGES).unwrap_or(&home.changes),
-        places: &home.sources,
+        sources: &home.sources,
         total: total(status.names, home),
         upstreams: &home.upstreams,
         publishing: &home.publishing,
@@ -162,7 +164,7 @@ fn total(names: usize, home: &HomePageData) -> String {
 }
 
 /// Renders the page that explains a query as HTML.
-pub fn explain_page(host: &str, explanation: &Explanation) -> String {
+pub(crate) fn explain_page(host: &str, explanation: &Explanation) -> String {
     let name = explanation.question.name.trim_end_matches('.');
     let rtype = &explanation.question.rtype;
     let of = |rtype: &str| link("explain", &[("name", name), ("type", rtype)]);
@@ -238,7 +240,12 @@ pub fn explain_page(host: &str, explanation: &Explanation) -> String {
 }
 
 /// Renders a page of records as HTML. `text` and `rtype` are the search filters, empty if unused.
-pub fn records_page(host: &str, list: &ListPage<RecordItem>, text: &str, rtype: &str) -> String {
+pub(crate) fn records_page(
+    host: &str,
+    list: &ListPage<RecordItem>,
+    text: &str,
+    rtype: &str,
+) -> String {
     let headline = match (rtype, text) {
         ("", "") => count(list.total, "forward record"),
         ("", _) => count(list.total, "matching record"),
@@ -261,15 +268,16 @@ fn render(page: &impl Template) -> String {
 }
 
 /// The maximum number of recent changes listed on the home page.
-pub const MAX_CHANGES: usize = 5;
+pub(crate) const MAX_CHANGES: usize = 5;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ExplainedQuery;
-    use crate::ExplanationStep;
-    use crate::RecordOwner;
-    use crate::SecondaryCause;
+    use crate::ProblemItem;
+    use crate::api::ExplainedQuery;
+    use crate::api::ExplanationStep;
+    use crate::api::RecordOwner;
+    use crate::api::SecondaryCause;
 
     #[test]
     fn the_total_accounts_for_duplicates_and_zones() {
@@ -320,8 +328,8 @@ mod tests {
                 text: evil.to_owned(),
                 remedy: None,
             }],
-            publications: vec![crate::PublishState::Unwanted.describe(evil, evil)],
-            problems: vec![crate::ProblemItem {
+            publications: vec![portolan_publish::PublishState::Unwanted.describe(evil, evil)],
+            problems: vec![ProblemItem {
                 title: evil.to_owned(),
                 text: evil.to_owned(),
                 remedy: evil.to_owned(),

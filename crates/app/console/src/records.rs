@@ -1,229 +1,166 @@
-//! Filtering and pagination of the list of records.
+//! The paginated list of all records from all sources.
 
-use std::collections::BTreeMap;
+pub(crate) mod changes;
+pub(crate) mod filter;
+pub(crate) mod hidden;
+pub(crate) mod owner;
+pub(crate) mod search;
+pub(crate) mod unreachable;
+mod zones;
+
+use std::time::SystemTime;
+use std::time::UNIX_EPOCH;
 
 use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_table::RowExplanation;
+use portolan_table::RowListing;
+use portolan_table::TableSnapshot;
+use portolan_telemetry::admin::AdminRequest;
+use portolan_telemetry::admin::AdminResponse;
 
-use crate::ListPage;
-use crate::RecordItem;
+use self::filter::RecordFilter;
+use self::filter::RecordPageBuilder;
+use self::hidden::RowsOfName;
+use self::owner::owner;
+use self::search::RowMatcher;
+use self::zones::ZoneRecords;
+use crate::Console;
+use crate::active::ConfigLayout;
+use crate::api::RecordItem;
+use crate::api::RecordOwner;
+use crate::http::json;
+use crate::http::list::ListPage;
+use crate::http::parameters;
 
-/// The filter and page position for a listing of records.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecordFilter {
-    /// Lower-case text that the name, value or owner must contain.
-    pub text: Option<String>,
-    /// The record type to match.
-    pub rtype: Option<String>,
-    /// The owner's host to match.
-    pub host: Option<String>,
-    /// The state to match: `served` or `hidden`.
-    pub state: Option<String>,
-    /// Whether reverse names are omitted.
-    pub is_forward_only: bool,
-    /// The name after which the page starts.
-    pub after: Option<Name>,
-    /// The maximum number of names on a page.
-    pub limit: usize,
-}
+impl Console {
+    /// Returns the requested records with an entity tag, or "not modified" if the client's tag is
+    /// current.
+    pub(crate) async fn tagged_records(&self, request: &AdminRequest) -> AdminResponse {
+        let filter = match parameters::record_filter(&request.query) {
+            Ok(filter) => filter,
+            Err(error) => return error.into_response(),
+        };
+        // The tag is never newer than the records, so a client misses no change.
+        let (name_counts, _) = self.0.builder.counts().await;
+        let tag = self.entity_tag(name_counts.revision);
+        if request.matches_etag(&tag) {
+            return AdminResponse::Unchanged(tag);
+        }
+        let list = self.records(filter).await;
+        AdminResponse::Tagged {
+            tag,
+            text: json(&list),
+        }
+    }
 
-/// Collects one page of records in a single pass over all names, in any order. It stores only that
-/// page.
-#[derive(Debug)]
-pub struct RecordPageBuilder<'f> {
-    filter: &'f RecordFilter,
-    /// The sort key of the name after which the page starts.
-    after: Option<Vec<u8>>,
-    /// A reusable buffer for the sort key of the current name.
-    key: Vec<u8>,
-    /// The rows of the smallest names so far, by sort key.
-    page: BTreeMap<Vec<u8>, Vec<RecordItem>>,
-    /// The number of matching rows on all pages.
-    total: usize,
-    /// Whether more names follow the page.
-    has_more: bool,
-}
+    /// Returns the entity tag for a table revision. The tag also changes with the process, the
+    /// configuration and the zones.
+    fn entity_tag(&self, revision: u64) -> String {
+        let millis = |time: Option<SystemTime>| {
+            let since = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+            since.unwrap_or_default().as_millis()
+        };
+        let started = millis(Some(self.0.started));
+        let layout = self.0.active_config.load();
+        let (loaded, zones) = (millis(layout.loaded), ZoneRecords::new(&layout).digest());
+        format!("{started:x}-{loaded:x}-{revision:x}-{zones:x}")
+    }
 
-impl<'f> RecordPageBuilder<'f> {
-    /// Starts an empty page for `filter`.
-    pub fn new(filter: &'f RecordFilter) -> Self {
-        let after = filter.after.as_ref().map(|name| {
-            let mut key = Vec::new();
-            write_sort_key(name.as_wire(), &mut key);
-            key
+    /// Returns the page of records that match `filter`.
+    pub(crate) async fn records(&self, filter: RecordFilter) -> ListPage<RecordItem> {
+        let host = self.host();
+        let layout = self.0.active_config.load().clone();
+        let Some(listing) = self.0.builder.list_rows().await else {
+            return RecordPageBuilder::new(&filter).finish();
+        };
+        let snapshot = self.0.server.table().load_full();
+        // This takes tens of milliseconds for 100,000 names, so it must not block the other
+        // endpoints.
+        let page = tokio::task::spawn_blocking(move || {
+            build_page(&listing, &snapshot, &filter, &layout, &host)
         });
-        Self {
-            filter,
-            after,
-            key: Vec::new(),
-            page: BTreeMap::new(),
-            total: 0,
-            has_more: false,
-        }
-    }
-
-    /// Offers a name in wire form that has `count` matching rows. `rows` is called only if the name
-    /// belongs on the page. A name may be offered again with further rows.
-    pub fn offer(&mut self, name: &[u8], count: usize, rows: impl FnOnce() -> Vec<RecordItem>) {
-        if count == 0 {
-            return;
-        }
-        self.total += count;
-        self.key.clear();
-        write_sort_key(name, &mut self.key);
-        if self.after.as_ref().is_some_and(|after| self.key <= *after) {
-            return;
-        }
-        let is_full = self.page.len() >= self.filter.limit;
-        let last = self.page.last_key_value();
-        if is_full && last.is_none_or(|(last, _)| self.key > *last) {
-            self.has_more = true;
-            return;
-        }
-        self.page
-            .entry(self.key.clone())
-            .or_default()
-            .extend(rows());
-        if self.page.len() > self.filter.limit {
-            self.page.pop_last();
-            self.has_more = true;
-        }
-    }
-
-    /// Returns the completed page.
-    pub fn finish(self) -> ListPage<RecordItem> {
-        let last = self
-            .page
-            .last_key_value()
-            .and_then(|(_, rows)| rows.first());
-        let next = last.filter(|_| self.has_more).map(|row| row.name.clone());
-        ListPage {
-            next,
-            total: self.total,
-            items: self.page.into_values().flatten().collect(),
-        }
+        // The task is not expected to fail.
+        let nothing = || RecordPageBuilder::new(&RecordFilter::default()).finish();
+        page.await.unwrap_or_else(|_| nothing())
     }
 }
 
-/// Appends a key that sorts forward names before reverse names, and each group in canonical order.
-fn write_sort_key(name: &[u8], key: &mut Vec<u8>) {
-    let is_reverse =
-        name.ends_with(b"\x07in-addr\x04arpa\0") || name.ends_with(b"\x03ip6\x04arpa\0");
-    key.push(u8::from(is_reverse));
-    write_key(name, key);
-}
-
-/// Appends a key that sorts names in canonical order (RFC 4034 §6.1), last label first. A zero ends
-/// each label, so the octets 0 and 1 are escaped as two octets.
-fn write_key(name: &[u8], key: &mut Vec<u8>) {
-    let Some((&length @ 1.., tail)) = name.split_first() else {
-        return;
+/// Builds the page of table rows and zone records that match `filter`.
+fn build_page(
+    listing: &RowListing,
+    snapshot: &TableSnapshot,
+    filter: &RecordFilter,
+    layout: &ConfigLayout,
+    host: &str,
+) -> ListPage<RecordItem> {
+    let (mut records, mut search) = (
+        RecordPageBuilder::new(filter),
+        RowMatcher::new(filter, listing, host),
+    );
+    let mut matches = Vec::new();
+    let reason = |owner: &Name, row: &RowExplanation, all: &[RowExplanation]| {
+        RowsOfName {
+            snapshot,
+            owner,
+            all,
+        }
+        .for_all_blocks(layout, row)
     };
-    let Some((label, rest)) = tail.split_at_checked(usize::from(length)) else {
-        return;
-    };
-    write_key(rest, key);
-    for &octet in label {
-        if octet <= 1 {
-            key.push(1);
-        }
-        key.push(octet);
-    }
-    key.push(0);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::RecordOwner;
-
-    fn row(name: &str, value: &str) -> RecordItem {
-        RecordItem {
-            name: format!("{name}."),
-            rtype: "A".to_owned(),
-            value: value.to_owned(),
-            ttl: 60,
-            stage: "hosts".to_owned(),
-            state: "served".to_owned(),
-            reason: None,
-            owner: RecordOwner::default(),
-        }
-    }
-
-    /// Returns the names of each page of a listing.
-    fn pages(names: &[&str], filter: &RecordFilter) -> Vec<Vec<String>> {
-        let (mut pages, mut filter) = (Vec::new(), filter.clone());
-        loop {
-            let mut records = RecordPageBuilder::new(&filter);
-            for text in names {
-                let name: Name = text.parse().unwrap();
-                records.offer(name.as_wire(), 1, || vec![row(text, "192.0.2.1")]);
-            }
-            let ListPage { items, next, .. } = records.finish();
-            pages.push(items.into_iter().map(|row| row.name).collect());
-            match next {
-                Some(next) => filter.after = Some(next.parse().unwrap()),
-                None => return pages,
+    listing.for_each(|wire, rows| {
+        search.match_rows(wire, rows, &mut matches);
+        let name = || Name::from_wire(wire).unwrap_or_else(|_| Name::root());
+        if let Some(state) = &filter.state
+            && matches.contains(&true)
+        {
+            let (name, all) = (name(), rows.explain());
+            for (is_match, row) in matches.iter_mut().zip(&all) {
+                *is_match = *is_match && reason(&name, row, &all).is_some() == (state == "hidden");
             }
         }
-    }
-
-    #[test]
-    fn pages_follow_one_another_in_canonical_order() {
-        let names = [
-            "z.example",
-            "a.z.example",
-            "example",
-            "yljkjljk.a.example",
-            "a.example",
-        ];
-        let filter = RecordFilter {
-            limit: 2,
-            ..RecordFilter::default()
-        };
-        let found = pages(&names, &filter);
-        let expected = [
-            &["example.", "a.example."][..],
-            &["yljkjljk.a.example.", "z.example."],
-            &["a.z.example."],
-        ];
-        assert_eq!(found, expected);
-    }
-
-    #[test]
-    fn forward_names_come_before_reverse_names_across_pages() {
-        let names = [
-            "1.2.0.192.in-addr.arpa",
-            "a.org",
-            "1.ip6.arpa",
-            "a.home.arpa",
-        ];
-        let filter = RecordFilter {
-            limit: 1,
-            ..RecordFilter::default()
-        };
-        let expected = [
-            "a.home.arpa.",
-            "a.org.",
-            "1.2.0.192.in-addr.arpa.",
-            "1.ip6.arpa.",
-        ];
-        assert_eq!(pages(&names, &filter).concat(), expected);
-    }
-
-    #[test]
-    fn the_total_counts_rows_on_all_pages() {
-        let filter = RecordFilter {
-            limit: 1,
-            ..RecordFilter::default()
-        };
-        let mut records = RecordPageBuilder::new(&filter);
-        for (name, count) in [("c", 2), ("a", 0), ("b", 1)] {
-            let wire: Name = name.parse().unwrap();
-            records.offer(wire.as_wire(), count, || {
-                vec![row(name, "192.0.2.1"); count]
+        let count = matches.iter().filter(|is_match| **is_match).count();
+        records.offer(wire, count, || {
+            let (name, all) = (name(), rows.explain());
+            let wanted = all.iter().zip(&matches).filter(|(_, is_match)| **is_match);
+            let wanted = wanted.map(|(row, _)| {
+                let reason = reason(&name, row, &all);
+                let owner = owner(&row.source, host);
+                api_row(&name, row, layout.plugin(row.layer), reason, owner)
             });
-        }
-        let list = records.finish();
-        assert_eq!((list.total, list.next.as_deref()), (3, Some("b.")));
+            wanted.collect()
+        });
+    });
+    ZoneRecords::new(layout).offer(&mut records, filter, host);
+    records.finish()
+}
+
+/// Converts a table row to its API form.
+pub(crate) fn api_row(
+    name: &Name,
+    row: &RowExplanation,
+    stage: &str,
+    reason: Option<&str>,
+    owner: RecordOwner,
+) -> RecordItem {
+    let (rtype, value) = type_and_value(&row.rdata);
+    RecordItem {
+        name: name.to_string(),
+        rtype: rtype.to_owned(),
+        value,
+        ttl: row.ttl,
+        stage: stage.to_owned(),
+        state: if reason.is_none() { "served" } else { "hidden" }.to_owned(),
+        reason: reason.map(str::to_owned),
+        owner,
+    }
+}
+
+/// Returns the type and the value of a table record as text.
+pub(crate) fn type_and_value(rdata: &Rdata) -> (&'static str, String) {
+    match rdata {
+        Rdata::A(address) => ("A", address.to_string()),
+        Rdata::Aaaa(address) => ("AAAA", address.to_string()),
+        Rdata::Cname(name) => ("CNAME", name.to_string()),
+        Rdata::Ptr(name) => ("PTR", name.to_string()),
     }
 }

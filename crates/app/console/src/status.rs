@@ -1,369 +1,115 @@
-//! The state of the server as `status` reports it.
+//! The server's status: this module collects the summary, and its children report on one
+//! component each.
 
-use serde::Deserialize;
-use serde::Serialize;
+mod failures;
+pub(crate) mod members;
+pub(crate) mod pools;
+pub(crate) mod problems;
+mod publish;
+mod series;
+pub(crate) mod summary;
+mod top_names;
+pub(crate) mod traffic;
+pub(crate) mod upstreams;
+pub(crate) mod wan;
 
-use crate::ProblemItem;
-use crate::phrase::count;
-use crate::phrase::join_list;
+use portolan_cluster::MemberStatus;
+use portolan_forward::UpstreamStatus;
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
+use portolan_telemetry::readiness::ReadinessStatus as Readiness;
 
-/// The health and key statistics of the server. The structure is flat and its texts are short, to
-/// suit dashboard widgets.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct ServerStatus {
-    /// `healthy`, `degraded`, `starting` or `stopping`.
-    pub state: String,
-    /// The title of the worst problem, or a statement that there is none.
-    pub title: String,
-    /// The sentences that follow.
-    pub text: String,
-    /// The current problems, worst first. Only the oldest of each code are listed.
-    pub problems: Vec<ProblemItem>,
-    /// The number of current problems, including those that are not listed.
-    pub problem_count: usize,
-    /// Version of the server.
-    pub version: String,
-    /// The name of the server's host.
-    pub host: String,
-    /// The uptime in seconds.
-    pub uptime_s: u64,
-    /// Whether `/ready` reports the server as ready.
-    pub ready: bool,
-    /// The number of local names.
-    pub names: usize,
-    /// The number of records that sources provide.
-    pub rows: usize,
-    /// The number of records that are not served.
-    pub hidden: usize,
-    /// `connected` or `away`; `None` without a Docker engine.
-    pub docker: Option<String>,
-    /// The number of cluster members, including this one; `None` without a cluster.
-    pub members: Option<usize>,
-    /// The number of unreachable cluster members.
-    pub members_away: Option<usize>,
-    /// The number of upstreams.
-    pub upstreams: usize,
-    /// The number of upstreams that do not answer.
-    pub upstreams_down: usize,
-    /// Queries per second over the last minute.
-    pub queries_per_s: Option<f64>,
-    /// The percentage of queries answered locally.
-    pub known_pct: Option<f64>,
-    /// The percentage of queries answered from the cache.
-    pub cached_pct: Option<f64>,
-    /// The percentage of queries answered by upstreams.
-    pub upstream_pct: Option<f64>,
-    /// The percentage of queries that failed.
-    pub failed_pct: Option<f64>,
-    /// The p99 latency in milliseconds.
-    pub p99_ms: Option<f64>,
-    /// The number of entries in all caches.
-    #[serde(default)]
-    pub cache_entries: u64,
-    /// The size of all caches, in bytes.
-    #[serde(default)]
-    pub cache_bytes: u64,
-    /// The memory use of the process, in bytes.
-    pub memory_bytes: Option<u64>,
-    /// The time at which the active configuration was loaded, in UTC.
-    pub loaded: Option<String>,
-}
+use self::series::series;
+use self::summary::ServerStatus;
+use self::summary::StatusOverview;
+use self::traffic::TrafficHistory;
+use self::upstreams::upstreams;
+use crate::Console;
+use crate::text::elapsed_since;
+use crate::text::format_timestamp;
 
-/// The facts from which the headline of a status is made.
-#[derive(Clone, Debug, Default)]
-pub struct StatusOverview {
-    /// Whether the server is shutting down.
-    pub is_stopping: bool,
-    /// Whether the server still waits for sources.
-    pub is_starting: bool,
-    /// The problems in the registry, worst first.
-    pub problems: Vec<ProblemItem>,
-    /// The number of local names.
-    pub names: usize,
-    /// The number of files that supply names.
-    pub files: usize,
-    /// The number of hosts that supply names.
-    pub hosts: usize,
-    /// The number of Kubernetes clusters that supply names.
-    pub clusters: usize,
-    /// Whether the configuration itself contains names.
-    pub has_inline_names: bool,
-    /// The number of zones.
-    pub zones: usize,
-    /// Whether names are published to other servers.
-    pub is_publishing: bool,
-    /// The number of upstreams.
-    pub upstreams: usize,
-    /// The number of upstreams that have never answered.
-    pub unconfirmed_upstreams: usize,
-    /// Whether an upstream that has never answered has been queried.
-    pub has_unanswered_queries: bool,
-    /// The label that gives a container a name, or `None` without an engine.
-    pub label: Option<String>,
-}
-
-/// The headline of a server that waits for its first name.
-pub(crate) const NO_NAMES: &str = "No names yet.";
-
-impl ServerStatus {
-    /// Returns the problem that the title and the text describe, and the other problems.
-    pub(crate) fn split_headline(&self) -> (Option<&ProblemItem>, &[ProblemItem]) {
-        match self.problems.split_first() {
-            Some((worst, others)) if worst.title == self.title => (Some(worst), others),
-            _ => (None, &self.problems),
-        }
+impl Console {
+    /// Returns the server's current status.
+    pub(crate) async fn status(&self) -> ServerStatus {
+        self.status_with_details().await.0
     }
 
-    /// Returns a sentence about the problems that are not listed, if there are any.
-    pub(crate) fn unlisted(&self) -> Option<String> {
-        let more = self.problem_count.saturating_sub(self.problems.len());
-        (more > 0).then(|| format!("The log lists {more} more of these problems."))
-    }
-
-    /// Returns the percentages of local, cached, forwarded and failed queries, rounded so that
-    /// they add up to 100. Returns `None` if there were no queries.
-    pub(crate) fn whole_percentages(&self) -> Option<[f64; 4]> {
-        let shares = [
-            self.known_pct?,
-            self.cached_pct?,
-            self.upstream_pct?,
-            self.failed_pct?,
-        ];
-        let mut sum = 0.0_f64;
-        Some(shares.map(|share| {
-            let before = sum.round();
-            sum += share;
-            sum.round() - before
-        }))
-    }
-
-    /// Returns whether something that is configured does not work.
-    pub(crate) fn has_malfunctions(&self) -> bool {
-        self.problems.iter().any(ProblemItem::is_malfunction)
-    }
-}
-
-impl StatusOverview {
-    /// Returns a status with the state, the headline and the problems filled in.
-    pub fn into_status(self) -> ServerStatus {
-        let malfunctions = self
-            .problems
+    /// Returns the server's status, with the name counts and upstream states that it was computed
+    /// from.
+    pub(crate) async fn status_with_details(
+        &self,
+    ) -> (ServerStatus, NameCounts, Vec<UpstreamStatus>) {
+        let handles = &self.0;
+        let layout = handles.active_config.load().clone();
+        let (name_counts, stats) = handles.builder.counts().await;
+        let origins = || name_counts.origins.keys();
+        let members = handles.clusters.members();
+        let (minute, span) = handles.traffic.last_minute();
+        let upstreams = upstreams(&layout).into_iter();
+        let upstreams: Vec<UpstreamStatus> = upstreams.map(|(upstream, _)| upstream).collect();
+        let has_docker = layout.has_docker();
+        let away = layout
+            .blocks
             .iter()
-            .filter(|it| it.is_malfunction())
-            .count();
-        let state = match malfunctions {
-            _ if self.is_stopping => "stopping",
-            _ if self.is_starting => "starting",
-            0 => "healthy",
-            _ => "degraded",
-        };
-        let (title, text) = self.headline(malfunctions);
-        ServerStatus {
-            state: state.to_owned(),
-            title,
-            text,
-            problem_count: self.problems.len(),
-            problems: ProblemItem::abridged(self.problems),
-            ..ServerStatus::default()
-        }
-    }
-
-    fn headline(&self, malfunctions: usize) -> (String, String) {
-        match self.problems.first().filter(|it| it.can_be_headline()) {
-            _ if self.is_stopping => ("The server is shutting down.".to_owned(), String::new()),
-            Some(worst) => (worst.title.clone(), worst.text.clone()),
-            None if self.is_starting => (
-                "The server is starting.".to_owned(),
-                "Some sources have not loaded their names yet.".to_owned(),
-            ),
-            None if malfunctions > 0 => (
-                format!(
-                    "The server is running, with {}.",
-                    count(malfunctions, "notice")
-                ),
-                self.summary(),
-            ),
-            None if self.lacks_names() => (
-                NO_NAMES.to_owned(),
-                self.label.as_ref().map_or_else(
-                    || "Add docker-cluster, hosts or file to the configuration.".to_owned(),
-                    |label| format!("Give a container the label {label}."),
-                ),
-            ),
-            None => ("All is well.".to_owned(), self.summary()),
-        }
-    }
-
-    /// Returns whether there are no names although the server is not just a forwarder.
-    fn lacks_names(&self) -> bool {
-        self.names == 0
-            && self.zones == 0
-            && !self.is_publishing
-            && (self.label.is_some() || self.upstreams == 0)
-    }
-
-    /// Returns the summary of names, zones and upstreams that is shown when there is no major
-    /// problem.
-    fn summary(&self) -> String {
-        let counted = [
-            (self.hosts, "host"),
-            (self.files, "file"),
-            (self.clusters, "Kubernetes cluster"),
-        ];
-        let counted = counted.into_iter().filter(|(number, _)| *number > 0);
-        let mut sources: Vec<String> = counted.map(|(number, noun)| count(number, noun)).collect();
-        sources.extend(
-            self.has_inline_names
-                .then(|| "the configuration".to_owned()),
-        );
-        let from_sources = match sources.is_empty() {
-            true => String::new(),
-            false => format!(" from {}", join_list(&sources)),
-        };
-        let upstreams = self.upstream_summary();
-        let (names, zones) = (count(self.names, "name"), count(self.zones, "zone"));
-        match (self.names, self.zones) {
-            (_, 0) => format!("{names}{from_sources}.{upstreams}"),
-            (0, _) => format!("{zones}.{upstreams}"),
-            _ => format!("{names}{from_sources}, and {zones}.{upstreams}"),
-        }
-    }
-
-    /// Returns a sentence about the upstreams, with a leading space, assuming that none is failing.
-    fn upstream_summary(&self) -> String {
-        let (all, unconfirmed) = (self.upstreams, self.unconfirmed_upstreams);
-        let lack = match (self.has_unanswered_queries, unconfirmed) {
-            (false, 1) => "has not been queried yet",
-            (false, _) => "have not been queried yet",
-            (true, 1) => "has not answered yet",
-            (true, _) => "have not answered yet",
-        };
-        match (all.saturating_sub(unconfirmed), unconfirmed) {
-            (0, 0) => String::new(),
-            (1, 0) => " The upstream answers.".to_owned(),
-            (2, 0) => " Both upstreams answer.".to_owned(),
-            (_, 0) => " All upstreams answer.".to_owned(),
-            (0, 1) => format!(" The upstream {lack}."),
-            (0, _) => format!(" The upstreams {lack}."),
-            (1, _) => format!(" 1 upstream answers, and {unconfirmed} {lack}."),
-            (answering, _) => format!(" {answering} upstreams answer, and {unconfirmed} {lack}."),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns the overview of a server with names, working upstreams, and one problem for each of
-    /// `severities`.
-    fn overview(severities: &[&str]) -> StatusOverview {
-        let problems = severities.iter().map(|severity| ProblemItem {
-            code: (*severity).to_owned(),
-            severity: (*severity).to_owned(),
-            title: format!("A {severity} problem."),
-            ..ProblemItem::default()
-        });
-        StatusOverview {
-            problems: problems.collect(),
-            names: 67,
-            hosts: 2,
-            files: 3,
-            upstreams: 2,
-            ..StatusOverview::default()
-        }
-    }
-
-    #[test]
-    fn percentages_add_up_to_100() {
-        let status = ServerStatus {
-            known_pct: Some(33.3),
-            cached_pct: Some(33.3),
-            upstream_pct: Some(33.3),
-            failed_pct: Some(0.0),
-            ..ServerStatus::default()
-        };
-        assert_eq!(status.whole_percentages(), Some([33.0, 34.0, 33.0, 0.0]));
-    }
-
-    #[test]
-    fn the_summary_names_every_kind_of_source() {
+            .find_map(|block| layout.docker_unreachable_since(block));
+        let readiness = handles.readiness.status();
+        let [entries, octets, memory] = &self.series(&[
+            "coredns_cache_entries",
+            "portolan_cache_size_bytes",
+            "process_resident_memory_bytes",
+        ]);
+        let sum = |series: &[(String, u64)]| series.iter().map(|(_, value)| value).sum();
+        let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
         let overview = StatusOverview {
-            clusters: 1,
-            has_inline_names: true,
-            ..overview(&[])
+            is_stopping: readiness == Readiness::ShuttingDown,
+            is_starting: matches!(readiness, Readiness::Unready(_)) && away.is_none(),
+            problems: problems::all(handles.redact),
+            names: name_counts.names,
+            files: origins()
+                .filter(|it| matches!(it, SourceGroup::HostsFile(_) | SourceGroup::TraefikFile(_)))
+                .count(),
+            hosts: origins()
+                .filter(|it| matches!(it, SourceGroup::Engine(_) | SourceGroup::Member(_)))
+                .count(),
+            clusters: origins()
+                .filter(|it| matches!(it, SourceGroup::Kubernetes(_)))
+                .count(),
+            has_inline_names: name_counts.origins.contains_key(&SourceGroup::Inline),
+            zones: layout.blocks.iter().map(|it| it.zones.all().len()).sum(),
+            is_publishing: !handles.publishers.summaries().is_empty(),
+            upstreams: upstreams.len(),
+            unconfirmed_upstreams: unanswered().count(),
+            has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),
+            label: layout.label(),
         };
-        let text = overview.into_status().text;
-        let sources = "2 hosts, 3 files, 1 Kubernetes cluster and the configuration.";
-        assert!(text.contains(sources), "{text}");
+        let is_away = |member: &&MemberStatus| matches!(&*member.state, "failed" | "silent");
+        let members_away = members.iter().filter(is_away).count();
+        let docker = if away.is_some() { "away" } else { "connected" };
+        let mut status = ServerStatus {
+            version: handles.version.to_owned(),
+            host: self.host(),
+            uptime_s: elapsed_since(handles.started).as_secs(),
+            ready: readiness == Readiness::Ready,
+            names: name_counts.names,
+            rows: stats.rows,
+            hidden: stats.hidden,
+            docker: has_docker.then(|| docker.to_owned()),
+            members: (!members.is_empty()).then_some(members.len()),
+            members_away: (!members.is_empty()).then_some(members_away),
+            upstreams: upstreams.len(),
+            upstreams_down: upstreams.iter().filter(|it| it.fails()).count(),
+            cache_entries: sum(entries),
+            cache_bytes: sum(octets),
+            memory_bytes: memory.first().map(|(_, octets)| *octets),
+            loaded: layout.loaded.map(format_timestamp),
+            ..overview.into_status()
+        };
+        TrafficHistory::fill_status(&minute, span, &mut status);
+        (status, name_counts, upstreams)
     }
 
-    #[test]
-    fn all_is_well_without_problems() {
-        let status = overview(&[]).into_status();
-        assert_eq!(
-            (&*status.state, &*status.title),
-            ("healthy", "All is well.")
-        );
-        let text = "67 names from 2 hosts and 3 files. Both upstreams answer.";
-        assert_eq!(status.text, text);
-        assert_eq!(status.problem_count, 0);
-        assert_eq!(
-            StatusOverview::default().into_status().title,
-            "No names yet."
-        );
-    }
-
-    #[test]
-    fn upstreams_are_not_reported_as_answering_before_they_have() {
-        for (unconfirmed_upstreams, has_unanswered_queries, end) in [
-            (2, false, "files. The upstreams have not been queried yet."),
-            (2, true, "files. The upstreams have not answered yet."),
-            (
-                1,
-                false,
-                "files. 1 upstream answers, and 1 has not been queried yet.",
-            ),
-        ] {
-            let overview = StatusOverview {
-                unconfirmed_upstreams,
-                has_unanswered_queries,
-                ..overview(&[])
-            };
-            let text = overview.into_status().text;
-            assert!(text.ends_with(end), "{text}");
-        }
-    }
-
-    #[test]
-    fn the_worst_severity_decides_the_state_and_the_headline() {
-        let notices = "The server is running, with 2 notices.";
-        for (severities, state, title) in [
-            (
-                &["critical", "notice"][..],
-                "degraded",
-                "A critical problem.",
-            ),
-            (&["warning", "info"], "degraded", "A warning problem."),
-            (&["notice", "notice", "info"], "degraded", notices),
-            (&["info"], "healthy", "All is well."),
-        ] {
-            let status = overview(severities).into_status();
-            assert_eq!((&*status.state, &*status.title), (state, title));
-            let (headline, others) = status.split_headline();
-            assert_eq!(headline.is_some(), title.ends_with("problem."));
-            assert_eq!(headline.iter().count() + others.len(), severities.len());
-        }
-    }
-
-    #[test]
-    fn many_problems_of_one_code_are_counted_and_do_not_hide_others() {
-        let mut severities = vec!["notice"; 25];
-        severities.push("info");
-        let status = overview(&severities).into_status();
-        assert_eq!((status.problem_count, status.problems.len()), (26, 11));
-        assert_eq!(status.problems[10].code, "info");
-        let unlisted = "The log lists 15 more of these problems.";
-        assert_eq!(status.unlisted().as_deref(), Some(unlisted));
+    /// Returns the series of the named metric families; see [`series`].
+    pub(crate) fn series<const N: usize>(&self, names: &[&str; N]) -> [Vec<(String, u64)>; N] {
+        series(&self.0.metrics, names)
     }
 }

@@ -3,15 +3,16 @@
 mod members;
 mod version;
 
+use portolan_console::flush_route;
+use portolan_console::wan_page_route;
+use portolan_console::wan_raw_route;
 use portolan_telemetry::admin::AdminRoute;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 
-use crate::console::Console;
-use crate::flush;
+use crate::console;
 use crate::publish;
 use crate::services::SharedServices;
-use crate::wan;
 
 /// Returns all routes.
 pub(crate) fn routes(
@@ -21,12 +22,12 @@ pub(crate) fn routes(
 ) -> Vec<AdminRoute> {
     let mut routes = vec![
         members::route(parts.clusters.clone()),
-        flush::route(parts.caches.clone()),
+        flush_route(parts.caches.clone()),
         version::route(),
-        wan::route(parts.sources.wan.clone()),
-        wan::page_route(parts.sources.wan.clone()),
+        wan_raw_route(parts.sources.wan.clone()),
+        wan_page_route(parts.sources.wan.clone()),
     ];
     routes.extend(publish::routes(&parts.publishers, readiness));
-    routes.extend(Console::new(parts, metrics, readiness).routes());
+    routes.extend(console::start(parts, metrics, readiness).routes());
     routes
 }

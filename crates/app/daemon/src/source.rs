@@ -20,11 +20,8 @@ pub(crate) use self::context::SourceServices;
 pub(crate) use self::directive::SourceConfig;
 use self::directive::SourceDirective;
 pub(crate) use self::identity::SourceIdentity;
-pub(crate) use self::inspector::EngineHandle;
-pub(crate) use self::inspector::SourceInspector;
 pub(crate) use self::layers::LayerAllocator;
 pub(crate) use self::running::RunningSource;
-pub(crate) use self::running::SourceInfo;
 
 /// The directives that provide name sources, in the order in which a server block searches them.
 pub(crate) struct SourceDirectives(Vec<Box<dyn SourceDirective>>);

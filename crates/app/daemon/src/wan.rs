@@ -1,9 +1,98 @@
-//! Reports the public address of the `wan-address` directive over HTTP.
+//! Finds the records in the table that contain the public address, whatever their source.
 
-mod documents;
-mod records;
+use std::sync::Arc;
 
-pub(crate) use self::documents::document;
-pub(crate) use self::documents::page_route;
-pub(crate) use self::documents::route;
-pub(crate) use self::records::track_records;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_table::RecordTable;
+use portolan_table::TableSnapshot;
+use portolan_table::writer::BuilderHandle;
+use portolan_table::writer::TableObserver;
+use portolan_target::PublicAddresses;
+use portolan_target::PublicRecord;
+use portolan_target::RecordSyncState;
+use portolan_wan::WanMonitor;
+use tokio::sync::Notify;
+
+use crate::active_config::ConfigLayout;
+use crate::addresses::from_rdata;
+
+/// Wakes a task when the record table changes.
+#[derive(Default)]
+struct TableChangeNotifier(Notify);
+
+/// The maximum number of records that are tracked.
+const MAX_RECORDS: usize = 100;
+
+impl TableObserver for TableChangeNotifier {
+    fn on_table_change(&self) {
+        self.0.notify_one();
+    }
+}
+
+/// Keeps `wan` informed of the served records that contain the public address. Never returns.
+pub(crate) async fn track_records(
+    wan: WanMonitor,
+    table: Arc<RecordTable>,
+    builder: BuilderHandle,
+    layout: Arc<ConfigLayout>,
+) {
+    let mut names = Vec::new();
+    for group in layout.sources.iter().filter_map(|it| it.inspector.pools()) {
+        names.extend(
+            group
+                .public()
+                .iter()
+                .flat_map(|it| &it.names)
+                .map(ToString::to_string),
+        );
+    }
+    wan.prefer(names);
+    let changes = Arc::new(TableChangeNotifier::default());
+    builder
+        .add_observer(Arc::<TableChangeNotifier>::downgrade(&changes))
+        .await;
+    let (mut before, mut records) = (None::<Arc<TableSnapshot>>, Vec::<PublicRecord>::new());
+    loop {
+        let (now, public) = (table.load_full(), *wan.public().borrow());
+        now.changes_since(before.as_deref(), |name| {
+            records.retain(|it| it.name.as_wire() != name);
+            if records.len() < MAX_RECORDS
+                && let Ok(name) = Name::from_wire(name)
+            {
+                records.extend(find(&name, &now, &layout, &public));
+            }
+        });
+        wan.update_records("", &records);
+        before = Some(now);
+        changes.0.notified().await;
+    }
+}
+
+/// Returns the records of a name that contain the public address.
+fn find(
+    name: &Name,
+    snapshot: &TableSnapshot,
+    layout: &ConfigLayout,
+    public: &PublicAddresses,
+) -> Vec<PublicRecord> {
+    let (entries, mut records) = (snapshot.find(name.as_wire()), Vec::new());
+    for block in &layout.blocks {
+        let sets = block.layers.iter().flat_map(|it| entries.rrsets(it.layer));
+        for set in sets.filter(|set| matches!(set.rtype(), Rtype::A | Rtype::AAAA)) {
+            let address = set
+                .rdata()
+                .filter_map(from_rdata)
+                .find(|it| public.has(*it));
+            records.extend(address.map(|address| PublicRecord {
+                name: name.clone(),
+                zone: block.zone.clone(),
+                address,
+                ttl: set.ttl(),
+                state: RecordSyncState::InSync,
+                was_written: false,
+            }));
+        }
+    }
+    records
+}

@@ -1,9 +1,9 @@
 //! `portolan flush`: removes entries from a running server's cache.
 
 use anyhow::Context as _;
-use portolan_daemon::FlushReport;
+use portolan_console::FlushReport;
+use portolan_console::flush_path;
 use portolan_daemon::ServerOptions;
-use portolan_daemon::flush_path;
 use portolan_telemetry::admin::RouteMethod;
 
 use crate::admin_client::HealthAddressArgs;

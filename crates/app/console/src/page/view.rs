@@ -2,10 +2,10 @@
 
 use portolan_text::percent_encoded;
 
-use crate::ExplanationStep;
-use crate::ProblemItem;
-use crate::RecordItem;
-use crate::ServerStatus;
+use crate::api::ExplanationStep;
+use crate::api::RecordItem;
+use crate::status::problems::item::ProblemItem;
+use crate::status::summary::ServerStatus;
 
 /// The values for the layout that all console pages share.
 pub(super) struct PageLayout {
@@ -46,28 +46,28 @@ pub(super) struct LegendEntry {
 
 /// A recently added or removed name, as shown on the home page.
 #[derive(Clone, Debug, Default)]
-pub struct ChangeLine {
+pub(crate) struct ChangeLine {
     /// Whether the name was added rather than removed.
-    pub came: bool,
+    pub(crate) came: bool,
     /// The name, without a trailing dot.
-    pub name: String,
+    pub(crate) name: String,
     /// The link to the name's explanation.
     pub(super) href: String,
     /// The source of the name, or what happened to that source.
-    pub who: String,
+    pub(crate) who: String,
     /// The time since the change, formatted.
-    pub age: String,
+    pub(crate) age: String,
 }
 
 /// An upstream, as shown on the home page.
 #[derive(Clone, Debug, Default)]
-pub struct UpstreamLine {
+pub(crate) struct UpstreamLine {
     /// The upstream's address.
-    pub address: String,
+    pub(crate) address: String,
     /// The encrypted protocol used to query it; empty for plain DNS.
-    pub via: String,
+    pub(crate) via: String,
     /// The round-trip time, or a description of the failure.
-    pub state: String,
+    pub(crate) state: String,
 }
 
 /// The result of one directive, as shown on the explain page.
@@ -202,7 +202,7 @@ impl LegendEntry {
 
 impl ChangeLine {
     /// Creates a line for a name that was added (`came`) or removed.
-    pub fn new(name: &str, came: bool, who: String, age: String) -> Self {
+    pub(crate) fn new(name: &str, came: bool, who: String, age: String) -> Self {
         Self {
             came,
             name: name.to_owned(),

@@ -1,5 +1,6 @@
 //! Allocates the layer IDs of the record table.
 
+pub(crate) use portolan_console::derived;
 use portolan_table::LayerId;
 
 /// A round-robin allocator of layer IDs.
@@ -22,11 +23,6 @@ impl LayerAllocator {
             }
         }
     }
-}
-
-/// Returns the layer for the derived names of the source in `layer`.
-pub(crate) fn derived(layer: LayerId) -> LayerId {
-    LayerId(layer.0 | 1)
 }
 
 #[cfg(test)]

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_console::SourceInfo;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_table::DesiredState;
 use portolan_table::LayerId;
 use portolan_table::PublisherElection;
+use portolan_table::writer::BuilderHandle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -17,11 +19,9 @@ use super::directive::LoadProgress;
 use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::identity::SourceIdentity;
-use super::inspector::SourceInspector;
 use super::layers::derived;
 use super::publish_input::PublishInput;
 use crate::clusters::RunningMember;
-use portolan_table::writer::BuilderHandle;
 
 /// A running name source and its layer.
 pub(crate) struct RunningSource {
@@ -36,27 +36,9 @@ pub(crate) struct RunningSource {
     stop: CancellationToken,
 }
 
-/// A description of a running source, for the console.
-#[derive(Clone)]
-pub(crate) struct SourceInfo {
-    /// The name of the source's directive.
-    pub(crate) plugin: &'static str,
-    /// The source's layer. [`derived`] returns the layer of its derived names.
-    pub(crate) layer: LayerId,
-    /// Access to details about the source's names.
-    pub(crate) inspector: SourceInspector,
-}
-
 /// The time after a reload during which a query that was routed before it may still run. A worker
 /// of a closing listener checks for shutdown every 100 ms.
 const LAYER_REMOVAL_DELAY: Duration = Duration::from_secs(1);
-
-impl SourceInfo {
-    /// Returns whether `layer` is the source's own layer or its derived one.
-    pub(crate) fn owns_layer(&self, layer: LayerId) -> bool {
-        layer == self.layer || layer == derived(self.layer)
-    }
-}
 
 impl RunningSource {
     /// Starts a source in `layer`. One of `clusters` may share its names.

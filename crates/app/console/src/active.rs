@@ -1,0 +1,155 @@
+//! The active configuration, in the form that the console and the API inspect.
+
+pub(crate) mod block;
+pub(crate) mod inspector;
+mod problems;
+mod rewrites;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::SystemTime;
+
+use arc_swap::ArcSwap;
+use arc_swap::Guard;
+use portolan_problems::ProblemReporter;
+use portolan_server::RuntimeBlock;
+use portolan_table::LayerId;
+use portolan_table::change_history::now;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use self::block::ActiveBlock;
+use self::inspector::EngineHandle;
+use self::inspector::SourceInfo;
+use self::inspector::SourceInspector;
+
+/// A shared handle to the active configuration, which each reload replaces.
+#[derive(Clone, Default)]
+pub struct ActiveConfig {
+    layout: Arc<ArcSwap<ConfigLayout>>,
+    reporter: Arc<ProblemReporter>,
+    replaced: Arc<Notify>,
+}
+
+/// A snapshot of the active configuration's server blocks and sources, for the console and the API.
+#[derive(Default)]
+pub struct ConfigLayout {
+    /// The server blocks, in configuration order.
+    pub blocks: Vec<ActiveBlock>,
+    /// The sources of names.
+    pub sources: Vec<SourceInfo>,
+    /// The time at which the configuration was loaded.
+    pub(crate) loaded: Option<SystemTime>,
+    /// The name under which the host is displayed.
+    pub(crate) host: String,
+}
+
+impl ActiveConfig {
+    /// Records a newly applied configuration, and updates the problems for its unreachable parts.
+    pub fn replace(&self, blocks: Vec<ActiveBlock>, sources: Vec<SourceInfo>) {
+        let address = blocks.iter().find_map(|block| block.address.clone());
+        let name = portolan_server::host_name();
+        // In a container the host name is the container's ID, which means nothing to users.
+        let is_id = name.len() == 12 && name.bytes().all(|octet| octet.is_ascii_hexdigit());
+        let host = address.filter(|_| is_id).unwrap_or(name);
+        let problems = blocks.iter().flat_map(|block| &block.problems);
+        problems::replace(&self.reporter, &problems);
+        self.layout.store(Arc::new(ConfigLayout {
+            blocks,
+            sources,
+            loaded: Some(now()),
+            host,
+        }));
+        self.replaced.notify_one();
+    }
+
+    /// Returns the signal that wakes one task after each [`replace`](Self::replace).
+    pub(crate) fn replaced(&self) -> Arc<Notify> {
+        Arc::clone(&self.replaced)
+    }
+
+    /// Returns a snapshot of the active configuration.
+    pub fn load(&self) -> Guard<Arc<ConfigLayout>> {
+        self.layout.load()
+    }
+}
+
+impl ConfigLayout {
+    /// Returns the configured block that the running `instance` belongs to.
+    pub(crate) fn block(&self, instance: &Arc<RuntimeBlock>) -> Option<&ActiveBlock> {
+        let is_match =
+            |block: &&ActiveBlock| block.instances.iter().any(|it| Arc::ptr_eq(it, instance));
+        self.blocks.iter().find(is_match)
+    }
+
+    /// Returns the inspector of the source that owns a layer, or `None` if the layer is unknown.
+    pub(crate) fn inspector(&self, layer: LayerId) -> Option<&SourceInspector> {
+        self.source(layer).map(|source| &source.inspector)
+    }
+
+    fn source(&self, layer: LayerId) -> Option<&SourceInfo> {
+        self.sources.iter().find(|source| source.owns_layer(layer))
+    }
+
+    /// Returns the directive that a layer belongs to, or an empty string if it is unknown.
+    pub(crate) fn plugin(&self, layer: LayerId) -> &'static str {
+        self.source(layer).map_or("", |source| source.plugin)
+    }
+
+    /// Returns the remaining time for which the records of the stopped container `id` are served.
+    pub(crate) async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
+        for engine in self.engines() {
+            let left = timeout(ENGINE_REPLY_TIMEOUT, engine.explainer.lingers(id)).await;
+            if let Ok(Some(left)) = left {
+                return Some(left);
+            }
+        }
+        None
+    }
+
+    /// Returns the Traefik files that cannot be parsed.
+    pub(crate) fn broken_files(&self) -> BTreeSet<Arc<str>> {
+        let mut files = BTreeSet::new();
+        for source in &self.sources {
+            if let SourceInspector::Traefik(_, task) = &source.inspector {
+                files.extend(task.broken.borrow().iter().cloned());
+            }
+        }
+        files
+    }
+
+    /// Returns whether any names come from a Docker engine.
+    pub(crate) fn has_docker(&self) -> bool {
+        self.engines().next().is_some()
+    }
+
+    /// Returns the label that gives a container a name, or `None` without a Docker engine.
+    pub(crate) fn label(&self) -> Option<String> {
+        self.engines().next()?.explainer.label().map(str::to_owned)
+    }
+
+    /// Iterates over the Docker engines of all sources.
+    pub(crate) fn engines(&self) -> impl Iterator<Item = &EngineHandle> {
+        let sources = self.sources.iter();
+        sources.flat_map(|source| engines(&source.inspector))
+    }
+
+    /// Returns the time at which a Docker engine of `block` became unreachable, if one is.
+    pub(crate) fn docker_unreachable_since(&self, block: &ActiveBlock) -> Option<SystemTime> {
+        let sources = self.sources.iter().filter(|it| block.has_layer(it.layer));
+        let mut engines = sources.flat_map(|source| engines(&source.inspector));
+        engines.find_map(|engine| *engine.unreachable_since.borrow())
+    }
+}
+
+/// Returns the Docker engines of a source; empty for other kinds of source.
+fn engines(inspector: &SourceInspector) -> &[EngineHandle] {
+    match inspector {
+        SourceInspector::Engines(engines) => engines,
+        _ => &[],
+    }
+}
+
+/// The maximum time to wait for a reply from the task that watches a Docker engine.
+const ENGINE_REPLY_TIMEOUT: Duration = Duration::from_millis(200);

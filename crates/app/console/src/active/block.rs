@@ -1,0 +1,249 @@
+//! A server block of the active configuration, and the queries that can reach it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portolan_authority::active_zones::ActiveZone;
+use portolan_authority::active_zones::ActiveZones;
+use portolan_config::Located;
+use portolan_config::ServerBlock;
+use portolan_config::SourcePosition;
+use portolan_config::TsigRequirement;
+use portolan_forward::Resolver;
+use portolan_problems::Problem;
+use portolan_proto::Name;
+use portolan_proto::Opcode;
+use portolan_proto::Rtype;
+use portolan_server::LocalLayer;
+use portolan_server::RuntimeBlock;
+use portolan_table::LayerId;
+
+use super::problems;
+use super::rewrites::NameRewrites;
+
+/// A server block of the active configuration, with the details and configuration locations that
+/// the console shows.
+pub struct ActiveBlock {
+    /// The running instance of the block for each listener.
+    pub(super) instances: Vec<Arc<RuntimeBlock>>,
+    /// The `rewrite` rules that change the query name.
+    rewrites: Option<NameRewrites>,
+    /// The names in the block's configuration at or below which queries may take a different path.
+    boundaries: BTreeSet<Name>,
+    /// The problems for the parts of the block that no query reaches.
+    pub(super) problems: Vec<Problem>,
+    /// The block's first zone.
+    pub zone: Name,
+    /// The zones of all keys of the block.
+    key_zones: Vec<Name>,
+    /// Whether the block publishes names to other servers.
+    pub(crate) publishes: bool,
+    /// Whether the block shares container names with a cluster.
+    pub(crate) shares: bool,
+    /// The file and line of the block.
+    pub(crate) written: String,
+    /// The directives that queries pass through, in order, each with its file and line.
+    pub(crate) stages: Vec<(&'static str, String)>,
+    /// The local layers, in lookup order.
+    pub layers: Vec<LocalLayer>,
+    pub(crate) zones: ActiveZones,
+    /// The directive, apex and location of each zone that the configuration names.
+    zone_locations: Vec<(&'static str, Name, String)>,
+    /// The first name and the location of each pool.
+    pool_locations: Vec<(Name, String)>,
+    /// The upstreams and the cache, or `None` if the block does not forward.
+    pub resolver: Option<Resolver>,
+    /// The zones and query types for which `tsig` requires a signature.
+    signed: Option<(Vec<Name>, TsigRequirement<Rtype>)>,
+    /// A configured address of the host, if the block has one.
+    pub(super) address: Option<String>,
+}
+
+/// A label in wire form that no source is expected to use.
+const UNUSED_LABEL: &[u8] = b"\x0f_portolan-probe";
+
+impl ActiveBlock {
+    /// Collects the details of a configured server block and its running instances.
+    pub fn new(
+        block: &ServerBlock,
+        layers: &[LocalLayer],
+        zones: ActiveZones,
+        resolver: Option<Resolver>,
+        instances: Vec<Arc<RuntimeBlock>>,
+    ) -> Self {
+        let stages = block.stages();
+        let rewrites = NameRewrites::from_block(block);
+        let pools = block.pool.iter().flat_map(|pool| &pool.names);
+        let layer_zones = layers.iter().flat_map(|layer| &layer.zones);
+        let names = block.zones().chain(pools).chain(layer_zones).cloned();
+        let first = block.keys.first();
+        let zone = first.and_then(|key| key.value.zones.first());
+        let host = block
+            .docker_cluster
+            .as_ref()
+            .map(|it| &it.value.docker.host);
+        let address = host.and_then(|host| host.addresses.first());
+        Self {
+            instances,
+            resolver,
+            boundaries: names
+                .chain(rewrites.iter().flat_map(NameRewrites::targets))
+                .collect(),
+            rewrites,
+            problems: problems::for_block(block, &stages),
+            zone: zone.cloned().unwrap_or_else(Name::root),
+            key_zones: block.zones().cloned().collect(),
+            publishes: !block.publish.is_empty(),
+            shares: block.docker_cluster.iter().any(|it| it.cluster.enabled),
+            written: first.map_or_else(String::new, |key: &Located<_>| {
+                format_location(&key.position)
+            }),
+            stages: stages
+                .iter()
+                .map(|stage| (stage.name, format_location(&stage.position)))
+                .collect(),
+            layers: layers.to_vec(),
+            zones,
+            zone_locations: zone_locations(block),
+            pool_locations: block
+                .pool
+                .iter()
+                .filter_map(|it| {
+                    Some((
+                        it.value.names.first()?.clone(),
+                        format_location(&it.position),
+                    ))
+                })
+                .collect(),
+            address: address.map(ToString::to_string),
+            signed: block.tsig.as_ref().map(|tsig| {
+                let types = match tsig.require_opcode.applies_to(&Opcode::QUERY) {
+                    true => TsigRequirement::All,
+                    false => tsig.require.clone(),
+                };
+                (tsig.zones.clone(), types)
+            }),
+        }
+    }
+
+    /// Returns the running block of one listener. Those of the others have the same stages.
+    pub(crate) fn running(&self) -> Option<&RuntimeBlock> {
+        self.instances.first().map(|block| &**block)
+    }
+
+    /// Returns whether one of the zones of the block contains a name.
+    pub(crate) fn encloses(&self, name: &Name) -> bool {
+        self.key_zones.iter().any(|zone| name.is_within(zone))
+    }
+
+    /// Returns whether some listener sends a query to the block.
+    pub(crate) fn is_routed(&self, qname: &Name, qtype: Rtype) -> bool {
+        self.instances.iter().any(|it| it.is_routed(qname, qtype))
+    }
+
+    /// Returns whether some query makes the stages of the block look up a name. If the rules of
+    /// `rewrite` cannot be reversed, that is assumed.
+    pub(crate) fn is_looked_up(&self, name: &Name, qtype: Rtype) -> bool {
+        let routed = |qname: &Name| self.instances.iter().find(|it| it.is_routed(qname, qtype));
+        let Some(rewrites) = &self.rewrites else {
+            return routed(name).is_some();
+        };
+        let leads_here =
+            |qname: &Name| routed(qname).is_some_and(|it| it.rewritten(qname, qtype) == *name);
+        let sources = rewrites.sources(name);
+        leads_here(name) || sources.is_none_or(|sources| sources.iter().any(leads_here))
+    }
+
+    /// Returns query names that together take every path on which an owner name can match: the
+    /// name itself, and for a wildcard some of the names that it covers.
+    pub(crate) fn samples(&self, owner: &Name) -> Vec<Name> {
+        let mut samples = vec![owner.clone()];
+        let Some(parent) = owner.parent().filter(|_| owner.is_wildcard()) else {
+            return samples;
+        };
+        let child = |name: &Name| Name::from_wire(&[UNUSED_LABEL, name.as_wire()].concat()).ok();
+        samples.extend(child(&parent).and_then(|name| child(&name)));
+        let served = self.zones.served.current();
+        let apexes = served.iter().map(|(apex, _)| apex);
+        for name in self.boundaries.iter().chain(apexes) {
+            if name.is_within(&parent) && *name != parent {
+                samples.extend(child(name).into_iter().chain([name.clone()]));
+            }
+        }
+        samples
+    }
+
+    /// Returns whether `tsig` requires a query for this name and type to be signed.
+    pub(crate) fn requires_signature(&self, qname: &Name, qtype: Rtype) -> bool {
+        self.signed.as_ref().is_some_and(|(zones, types)| {
+            zones.iter().any(|zone| qname.is_within(zone)) && types.applies_to(&qtype)
+        })
+    }
+
+    /// Returns whether `layer` belongs to this block.
+    pub(crate) fn has_layer(&self, layer: LayerId) -> bool {
+        self.layers.iter().any(|it| it.layer == layer)
+    }
+
+    /// Returns the location of the block's `forward` directive with this index.
+    pub(crate) fn stanza_location(&self, number: usize) -> Option<String> {
+        let stanzas = self.stages.iter().filter(|(name, _)| *name == "forward");
+        stanzas.map(|(_, written)| written.clone()).nth(number)
+    }
+
+    /// Returns the location of the directive that defines a zone.
+    pub(crate) fn zone_location(&self, zone: &ActiveZone) -> Option<String> {
+        let mut locations = self.zone_locations.iter();
+        match locations.find(|(plugin, apex, _)| *plugin == zone.plugin && *apex == zone.apex) {
+            Some((.., written)) => Some(written.clone()),
+            None => self.directive_location(zone.plugin),
+        }
+    }
+
+    /// Returns the location of a pool, given its first name without the trailing dot.
+    pub(crate) fn pool_location(&self, pool: &str) -> Option<String> {
+        let mut locations = self.pool_locations.iter();
+        let found = locations.find(|(name, _)| name.to_string().trim_end_matches('.') == pool);
+        found.map(|(_, written)| written.clone())
+    }
+
+    /// Returns the location of the first directive with this name.
+    pub(crate) fn directive_location(&self, directive: &str) -> Option<String> {
+        let found = self.stages.iter().find(|(name, _)| *name == directive);
+        found.map(|(_, written)| written.clone())
+    }
+}
+
+/// Returns the directive, apex and location of each zone that a block names.
+fn zone_locations(block: &ServerBlock) -> Vec<(&'static str, Name, String)> {
+    let files = block
+        .file
+        .iter()
+        .map(|it| ("file", &it.zones, &it.position));
+    let secondaries = block
+        .secondary
+        .iter()
+        .map(|it| ("secondary", &it.zones, &it.position));
+    let synthesized = block
+        .zone
+        .iter()
+        .map(|it| ("zone", &it.zones, &it.position));
+    let gateways = block
+        .answering_gateways()
+        .map(|it| ("k8s_gateway", &it.zones, &it.position));
+    let mut locations = Vec::new();
+    for (plugin, zones, position) in files.chain(secondaries).chain(synthesized).chain(gateways) {
+        locations.extend(
+            zones
+                .iter()
+                .map(|apex| (plugin, apex.clone(), format_location(position))),
+        );
+    }
+    locations
+}
+
+/// Formats a position in the configuration as `file:line`, without the directory.
+fn format_location(position: &SourcePosition) -> String {
+    let file = position.file.rsplit('/').next().unwrap_or(&position.file);
+    format!("{file}:{}", position.line)
+}

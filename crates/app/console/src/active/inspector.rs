@@ -1,0 +1,140 @@
+//! Gives the console access to details about a source's names that the record table does not store.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use portolan_docker as docker;
+use portolan_files as files;
+use portolan_kubernetes::KubernetesHandle;
+use portolan_pool::PoolGroup;
+use portolan_table::LayerId;
+use portolan_table::change_history::now;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// A description of a running source of names.
+#[derive(Clone)]
+pub struct SourceInfo {
+    /// The name of the source's directive.
+    pub plugin: &'static str,
+    /// The source's layer. [`derived`] returns the layer of its derived names.
+    pub layer: LayerId,
+    /// Access to details about the source's names.
+    pub inspector: SourceInspector,
+}
+
+/// A handle for looking up details about a source's names. Nothing is cached: files are read and
+/// engines are queried on demand.
+#[derive(Clone, Default)]
+pub enum SourceInspector {
+    /// The source provides no details.
+    #[default]
+    None,
+    /// The engines of a `docker-cluster` directive.
+    Engines(Vec<EngineHandle>),
+    /// The files of a `hosts` directive.
+    Hosts(Arc<files::Hosts>),
+    /// The objects of a `k8s_gateway` directive.
+    Kubernetes(Arc<KubernetesHandle>),
+    /// The pools of a block.
+    Pools(Arc<PoolGroup>),
+    /// The files of a `traefik-externals` directive, and the task that watches them.
+    Traefik(Arc<files::traefik::TraefikExternals>, files::FileTaskHandle),
+}
+
+/// The console's handle to one watched container engine.
+#[derive(Clone)]
+pub struct EngineHandle {
+    /// The engine's URL.
+    pub(crate) name: Arc<str>,
+    /// Explains why a container does or does not provide a name.
+    pub(crate) explainer: docker::DockerExplainer,
+    /// The failing health checks of the engine's containers.
+    failing: watch::Receiver<Vec<docker::FailingCheck>>,
+    /// The time since which the engine has been unreachable, or `None` while it is connected.
+    pub(crate) unreachable_since: watch::Receiver<Option<SystemTime>>,
+}
+
+impl SourceInfo {
+    /// Returns whether `layer` is the source's own layer or its derived one.
+    pub(crate) fn owns_layer(&self, layer: LayerId) -> bool {
+        layer == self.layer || layer == derived(self.layer)
+    }
+}
+
+impl SourceInspector {
+    /// Returns the failing health checks of containers.
+    pub(crate) fn failing_checks(&self) -> Vec<docker::FailingCheck> {
+        match self {
+            Self::Engines(engines) => engines
+                .iter()
+                .flat_map(|it| it.failing.borrow().clone())
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the Kubernetes handle, if this is a Kubernetes source.
+    pub fn kubernetes(&self) -> Option<&Arc<KubernetesHandle>> {
+        match self {
+            Self::Kubernetes(handle) => Some(handle),
+            _ => None,
+        }
+    }
+
+    /// Returns the pools, if this is a pool source.
+    pub fn pools(&self) -> Option<&Arc<PoolGroup>> {
+        match self {
+            Self::Pools(group) => Some(group),
+            _ => None,
+        }
+    }
+}
+
+impl EngineHandle {
+    /// Creates the handle, and spawns a task that tracks the engine's connection state.
+    pub fn new(
+        name: Arc<str>,
+        explainer: docker::DockerExplainer,
+        failing: watch::Receiver<Vec<docker::FailingCheck>>,
+        connected: watch::Receiver<bool>,
+        tasks: &TaskTracker,
+        stop: &CancellationToken,
+    ) -> Self {
+        let (sender, unreachable_since) = watch::channel(Some(now()));
+        let follow = track_connection(connected, sender);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(follow));
+        Self {
+            name,
+            explainer,
+            failing,
+            unreachable_since,
+        }
+    }
+}
+
+/// Returns the layer for the derived names of the source in `layer`.
+pub fn derived(layer: LayerId) -> LayerId {
+    LayerId(layer.0 | 1)
+}
+
+/// Records the time at which an engine becomes unreachable, and clears it on reconnection.
+async fn track_connection(
+    mut connected: watch::Receiver<bool>,
+    unreachable_since: watch::Sender<Option<SystemTime>>,
+) {
+    loop {
+        let is_unreachable = !*connected.borrow_and_update();
+        unreachable_since.send_if_modified(|since| {
+            let has_changed = since.is_some() != is_unreachable;
+            if has_changed {
+                *since = is_unreachable.then(now);
+            }
+            has_changed
+        });
+        if connected.changed().await.is_err() {
+            return;
+        }
+    }
+}

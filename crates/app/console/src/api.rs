@@ -1,0 +1,191 @@
+//! The JSON types of the API. Fields are only ever added.
+
+use portolan_publish::PublicationItem;
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::status::problems::item::ProblemItem;
+
+/// The explanation of a query's answer, as returned by the API and `portolan explain`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Explanation {
+    /// The query that is explained.
+    pub question: ExplainedQuery,
+    /// The response code; `None` if there is no response or it is not known yet.
+    pub rcode: Option<String>,
+    /// The answer records in zone file notation.
+    pub records: Vec<String>,
+    /// Whether the answer depends on upstreams that have not been queried.
+    pub pending: bool,
+    /// The stable identifier of the cause.
+    pub cause: String,
+    /// The first sentence.
+    pub title: String,
+    /// The sentences that follow.
+    pub text: String,
+    /// The suggested fix, if any.
+    pub remedy: Option<String>,
+    /// Secondary causes and similar names.
+    pub near: Vec<SecondaryCause>,
+    /// The result of each directive.
+    pub steps: Vec<ExplanationStep>,
+    /// The state of the name at each publisher.
+    #[serde(default)]
+    pub publications: Vec<PublicationItem>,
+    /// The current problems that can affect the answer.
+    #[serde(default)]
+    pub problems: Vec<ProblemItem>,
+}
+
+/// The query that an explanation is about.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExplainedQuery {
+    /// The queried name.
+    pub name: String,
+    /// The queried type.
+    #[serde(rename = "type")]
+    pub rtype: String,
+    /// The simulated client address.
+    pub client: String,
+    /// The listener that receives the query.
+    pub to: String,
+}
+
+/// A secondary cause or a hint in an explanation, such as a similar name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecondaryCause {
+    /// The stable identifier of the cause.
+    pub cause: String,
+    /// A sentence that describes the cause, or the similar name.
+    pub text: String,
+    /// The suggested fix, if any.
+    pub remedy: Option<String>,
+}
+
+/// The result of one directive in the explanation of a query.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExplanationStep {
+    /// The name of the directive.
+    pub step: String,
+    /// `answers`, `passes`, `decides`, `skipped` or `not_reached`.
+    pub result: String,
+    /// The description of the result.
+    pub text: String,
+    /// The file and line of the directive.
+    pub written: Option<String>,
+    /// The directive's records for the name.
+    pub rows: Vec<RecordItem>,
+}
+
+/// One record with its source and state, as listed in the API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordItem {
+    /// The record's name.
+    pub name: String,
+    /// The record type.
+    #[serde(rename = "type")]
+    pub rtype: String,
+    /// The record's data in presentation format.
+    pub value: String,
+    /// The TTL in seconds.
+    pub ttl: u32,
+    /// The directive that provides the record.
+    pub stage: String,
+    /// `served` or `hidden`.
+    pub state: String,
+    /// The identifier of the reason why the record is hidden, if it is.
+    pub reason: Option<String>,
+    /// The source of the record.
+    pub owner: RecordOwner,
+}
+
+/// The source of a record, such as a container, a line of a file or a zone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordOwner {
+    /// `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone` or `config`.
+    pub kind: String,
+    /// Name of the container, the service, the pool, the object or the zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The first characters of the source's ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// The path of the file, or for a zone the location of its directive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// The host that the container or file is on, or the cluster of the object.
+    pub host: String,
+    /// Whether `host` is the host of this server.
+    pub here: bool,
+    /// The container label that defines the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// The number of the line that defines the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<usize>,
+    /// The Traefik router that defines the record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub router: Option<String>,
+}
+
+/// The addition or removal of a name, as listed in the API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameChangeItem {
+    /// A number that increases with each change.
+    pub id: u64,
+    /// The time of the change, in UTC.
+    pub time: String,
+    /// `came` or `went`.
+    pub change: String,
+    /// The name that was added or removed.
+    pub name: String,
+    /// The source that provides or provided the name.
+    pub owner: RecordOwner,
+}
+
+/// An upstream server and its health, as listed in the API.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct UpstreamItem {
+    /// Address and port.
+    pub address: String,
+    /// The protocol used to query it: `udp`, `tls` or `https`.
+    pub via: String,
+    /// The file and line of the first `forward` directive that uses the upstream.
+    pub written: Option<String>,
+    /// `good`, `suspect`, `failing` or `down`.
+    pub state: String,
+    /// The round-trip time in milliseconds; `None` if the upstream has not been queried.
+    pub round_trip_ms: Option<f64>,
+    /// The number of queries sent to the upstream.
+    pub queries: u64,
+    /// The number of failed queries and probes.
+    pub failures: u64,
+    /// A description of the most recent failure.
+    pub last_failure: Option<String>,
+}
+
+/// A source of names, such as a Docker engine, a file or the configuration, as listed in the API.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SourceItem {
+    /// `docker`, `hosts`, `traefik`, `kubernetes`, `config` or `zone`.
+    pub kind: String,
+    /// URL of the engine, path of the file, or name of the zone.
+    pub name: String,
+    /// `connected` or `away` for an engine, `read` for a file, `read` or `away` for a zone.
+    pub state: String,
+    /// The number of names that the source provides.
+    pub names: usize,
+    /// The time at which the source entered its state, in UTC, if known.
+    pub since: Option<String>,
+    /// The source's current error, if any.
+    pub problem: Option<String>,
+}
+
+/// A frequently queried name and its count.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopName {
+    /// The queried name.
+    pub name: String,
+    /// The number of sampled queries for the name. Not every query is sampled.
+    pub count: u64,
+}

@@ -1,0 +1,154 @@
+//! The `explain` endpoint, which reports how a query is answered and why.
+
+mod diagnose;
+pub(crate) mod facts;
+mod pools;
+pub(crate) mod signing;
+pub(crate) mod similar;
+mod steps;
+mod unsigned;
+
+use std::net::IpAddr;
+use std::net::Ipv4Addr;
+
+use portolan_proto::Rtype;
+use portolan_server::ListenAddr;
+use portolan_server::QueryTrace;
+use portolan_server::TraceRequest;
+use portolan_server::TraceResult;
+use portolan_telemetry::admin::AdminRequest;
+
+use self::diagnose::diagnose;
+use self::facts::collect::CollectedFacts;
+use crate::Console;
+use crate::api::ExplainedQuery;
+use crate::api::Explanation;
+use crate::http::parameters;
+use crate::http::parameters::ExplainParams;
+use crate::http::parameters::ParameterError;
+use crate::status::problems;
+
+/// The client address assumed for requests over the local socket.
+const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+impl Console {
+    /// Traces the query described by the request's parameters and explains the result.
+    pub(crate) async fn explain(
+        &self,
+        request: &AdminRequest,
+    ) -> Result<Explanation, ParameterError> {
+        let params = parameters::explain_params(&request.query)?;
+        let client = params.client.or(request.client).unwrap_or(LOCALHOST);
+        let to = params
+            .to
+            .as_deref()
+            .map(|to| self.listener(to))
+            .transpose()?;
+        let ExplainParams { name, rtype, .. } = &params;
+        let trace_request = TraceRequest {
+            qname: name.clone(),
+            qtype: *rtype,
+            client: client.to_canonical(),
+        };
+        // A foreign page must not be able to make this server send queries.
+        let resolve = params.resolve && !request.is_cross_origin;
+        let trace = self.trace(&trace_request, to, resolve).await;
+        let trace = trace.ok_or_else(|| ParameterError {
+            parameter: None,
+            detail: "no listener is open yet".to_owned(),
+        })?;
+        if matches!(*rtype, Rtype::AXFR | Rtype::IXFR)
+            && let Some(written) = self.transfer_location(&trace)
+        {
+            let detail = format!(
+                "transfer ({written}) controls zone transfers, which explain does not simulate"
+            );
+            return Err(ParameterError::new("type", detail));
+        }
+        let gathered = CollectedFacts::collect(&self.0, self.host(), &trace_request, &trace).await;
+        let (found, mut near) = diagnose(&gathered.facts);
+        near.extend(gathered.incomplete_note());
+        near.extend(gathered.facts.dnssec_note());
+        let records = trace.answers().into_iter().map(|record| {
+            let (owner, ttl) = (record.owner, record.ttl);
+            format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
+        });
+        let steps = steps::steps(&gathered, &trace);
+        let explanation = Explanation {
+            question: ExplainedQuery {
+                name: name.to_string(),
+                rtype: rtype.to_string(),
+                client: trace_request.client.to_string(),
+                to: trace.listener.to_string(),
+            },
+            rcode: trace.rcode().map(|rcode| rcode.to_string()),
+            records: records.collect(),
+            pending: matches!(trace.result, TraceResult::Upstreams),
+            cause: found.cause.to_owned(),
+            title: found.title,
+            text: found.text,
+            remedy: found.remedy,
+            near,
+            publications: self
+                .0
+                .publishers
+                .explain(name, &gathered.unpublished_reason),
+            problems: problems::affecting(&gathered.layout, name, &trace, &steps, self.0.redact),
+            steps,
+        };
+        let explanation = pools::explain(explanation, &gathered, &trace);
+        Ok(match self.required_tsig_location(&trace, &trace_request) {
+            Some(written) => explanation.unsigned(&written),
+            None => explanation,
+        })
+    }
+
+    /// Returns the location of the `tsig` directive that requires this query to be signed, if there
+    /// is one.
+    fn required_tsig_location(
+        &self,
+        trace: &QueryTrace,
+        trace_request: &TraceRequest,
+    ) -> Option<String> {
+        let layout = self.0.active_config.load();
+        let block = layout.block(trace.block.as_ref()?)?;
+        let is_wanted = block.requires_signature(&trace_request.qname, trace_request.qtype);
+        block.directive_location("tsig").filter(|_| is_wanted)
+    }
+
+    /// Traces a query at a listener, and also queries the upstreams if `resolve` is set. Returns
+    /// `None` if no listener is open.
+    async fn trace(
+        &self,
+        trace_request: &TraceRequest,
+        to: Option<ListenAddr>,
+        resolve: bool,
+    ) -> Option<QueryTrace> {
+        let trace = self.0.server.trace(trace_request, to)?;
+        if resolve {
+            return self.0.server.resolve(trace).await;
+        }
+        Some(trace)
+    }
+
+    /// Returns the location of the `transfer` directive in the answering block, if it has one.
+    fn transfer_location(&self, trace: &QueryTrace) -> Option<String> {
+        let layout = self.0.active_config.load();
+        layout
+            .block(trace.block.as_ref()?)?
+            .directive_location("transfer")
+    }
+
+    /// Finds the listener that `text` names: `:54`, `54` or `192.0.2.1:54`.
+    fn listener(&self, text: &str) -> Result<ListenAddr, ParameterError> {
+        let listeners = self.0.server.listeners();
+        let is_match = |listener: &&ListenAddr| {
+            let port = text.strip_prefix(':').unwrap_or(text);
+            listener.to_string() == text || listener.port.to_string() == port
+        };
+        listeners.iter().find(is_match).copied().ok_or_else(|| {
+            let known: Vec<String> = listeners.iter().map(ToString::to_string).collect();
+            ParameterError::new("to", format!("{text:?} is not one of {}", known.join(", ")))
+        })
+    }
+}

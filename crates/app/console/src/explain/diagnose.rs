@@ -1,0 +1,637 @@
+//! Determines the cause of an answer and describes it in sentences.
+
+mod special;
+mod split;
+mod zone;
+
+use super::facts::ClientResult;
+use super::facts::ConfigRef;
+use super::facts::FormerOwner;
+use super::facts::LocalData;
+use super::facts::NearMiss;
+use super::facts::NearMissReason;
+use super::facts::QueryFacts;
+use crate::api::RecordOwner;
+use crate::api::SecondaryCause;
+use crate::text::age::age;
+use crate::text::capitalize;
+use crate::text::join_abridged;
+use crate::text::join_list;
+
+/// The cause of a query's answer, described for the user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Diagnosis {
+    /// The stable identifier of the cause, such as `stopped`.
+    pub(crate) cause: &'static str,
+    /// The first sentence.
+    pub(crate) title: String,
+    /// The sentences that follow.
+    pub(crate) text: String,
+    /// The suggested fix, if any.
+    pub(crate) remedy: Option<String>,
+}
+
+/// Determines the cause of an answer: the first that applies, in a fixed order. Also returns
+/// secondary causes and hints.
+pub(crate) fn diagnose(facts: &QueryFacts) -> (Diagnosis, Vec<SecondaryCause>) {
+    let found = facts
+        .diagnose_before_lookup()
+        .or_else(|| facts.diagnose_zone())
+        .or_else(|| Some(facts.with_hidden_types(facts.diagnose_local()?)))
+        .or_else(|| facts.public_alias())
+        .or_else(|| facts.diagnose_near_miss())
+        .unwrap_or_else(|| facts.diagnose_unknown());
+    let near = facts.secondary_causes(found.cause);
+    (found, near)
+}
+
+impl Diagnosis {
+    /// Creates a diagnosis without a remedy.
+    fn new(cause: &'static str, title: impl Into<String>, text: impl Into<String>) -> Self {
+        Self {
+            cause,
+            title: title.into(),
+            text: text.into(),
+            remedy: None,
+        }
+    }
+
+    fn with_remedy(self, remedy: impl Into<String>) -> Self {
+        Self {
+            remedy: Some(remedy.into()),
+            ..self
+        }
+    }
+}
+
+impl QueryFacts {
+    /// Diagnoses a query that is decided before its name is looked up.
+    fn diagnose_before_lookup(&self) -> Option<Diagnosis> {
+        let name = &self.name;
+        if self.block.is_none() {
+            let title = format!("No server block matches {name}.");
+            if let Some(near_miss) = self.main_near_miss() {
+                let (_, text, remedy) = self.describe_near_miss(near_miss);
+                let text = format!("{text} {}", self.effect());
+                return Some(Diagnosis::new("no_block", title, text).with_remedy(remedy));
+            }
+            let remedy = "Add a server block for the zone of this name, or for \".\".";
+            return Some(Diagnosis::new("no_block", title, self.effect()).with_remedy(remedy));
+        }
+        if matches!(&*self.rtype, "AXFR" | "IXFR") && self.decider.is_none() {
+            let title = format!("{name} is not transferred.");
+            return Some(Diagnosis::new("transfer", title, self.effect()));
+        }
+        if self.awaits_kubernetes {
+            let text = format!(
+                "Kubernetes has not listed its objects yet. {}",
+                self.effect()
+            );
+            return Some(Diagnosis {
+                remedy: self.kubernetes.as_ref().map(|failure| failure.describe().2),
+                ..Diagnosis::new("kubernetes_away", self.answer_title(), text)
+            });
+        }
+        // Directives that answer by themselves do not use the record table.
+        let decider = self.decider.as_ref()?;
+        if self.zone.is_some() || is_lookup_directive(&decider.name) || is_catch_all(&decider.name)
+        {
+            return None;
+        }
+        let text = format!("The answer comes from {}.", decider.phrase());
+        Some(Diagnosis::new("directive", self.answer_title(), text))
+    }
+
+    /// Diagnoses a query for a local name. Returns `None` if the name is not local.
+    fn diagnose_local(&self) -> Option<Diagnosis> {
+        let name = &self.name;
+        match &self.known {
+            LocalData::Nothing => None,
+            LocalData::Loop => {
+                let mut chain = vec![name.clone()];
+                for alias in &self.aliases {
+                    if chain.contains(alias) {
+                        break;
+                    }
+                    chain.push(alias.clone());
+                }
+                let title = format!("{name} is an alias that leads back to itself.");
+                let text = format!("The CNAME chain is {}. {}", chain.join(", "), self.effect());
+                let found = Diagnosis::new("alias_loop", title, text);
+                Some(match self.owners.first() {
+                    Some(owner) => {
+                        found.with_remedy(format!("Change portolan.target of {}.", owner.short()))
+                    }
+                    None => found,
+                })
+            }
+            _ if let Some(alias) = self.aliases.first() => {
+                let title = format!("{name} is an alias of {alias}.");
+                let text = format!("{} {}", self.attribution(""), self.effect());
+                Some(Diagnosis::new("alias", title, text))
+            }
+            LocalData::OtherTypes(types) if types.is_empty() => Some(Diagnosis::new(
+                "other_type",
+                self.answer_title(),
+                "The name exists, but currently has no address.",
+            )),
+            LocalData::OtherTypes(types) => {
+                let title = format!("{name} has no {} record.", self.rtype);
+                let text = format!(
+                    "The name has only {} records, so the answer is empty.",
+                    join_list(types)
+                );
+                Some(Diagnosis::new("other_type", title, text))
+            }
+            LocalData::Records => Some(self.diagnose_local_records()),
+        }
+    }
+
+    /// Diagnoses a query that is answered with local records.
+    fn diagnose_local_records(&self) -> Diagnosis {
+        let title = self.answer_title();
+        if let (Some(left), [owner]) = (self.lingers, &self.owners[..]) {
+            let seconds = left.as_secs().max(1);
+            let title = format!("{} for another {seconds} s.", title.trim_end_matches('.'));
+            let text = format!("{} has stopped.", capitalize(&owner.phrase()));
+            return Diagnosis::new("lingers", title, text);
+        }
+        if let Some((owner, before)) = &self.shadowed {
+            let text = format!(
+                "{} {} is shadowed by {before}, which runs first.",
+                self.attribution(""),
+                capitalize(&owner.phrase()),
+            );
+            let first = self.owners.first();
+            let is_line = first.is_some_and(|owner| owner.line.is_some());
+            let what = if is_line { "line" } else { "other record" };
+            let remedy = format!("Remove the {what} if the {} should answer.", kind(owner));
+            return Diagnosis::new("covered", title, text).with_remedy(remedy);
+        }
+        match &self.wildcard {
+            Some(wildcard) => {
+                let by = format!(", through the wildcard {wildcard}");
+                Diagnosis::new("wildcard", title, self.attribution(&by))
+            }
+            None => Diagnosis::new("known", title, self.attribution("")),
+        }
+    }
+
+    /// Diagnoses a name that a source almost provides, recently provided or might provide, or that
+    /// looks misspelled.
+    fn diagnose_near_miss(&self) -> Option<Diagnosis> {
+        let effect = self.effect();
+        let title = format!("{} is not a local name.", self.name);
+        let found = |cause, text: String| {
+            let text = format!("{text} {effect}");
+            Diagnosis::new(cause, title.clone(), text.trim())
+        };
+        if let Some(near_miss) = self.main_near_miss() {
+            let (cause, text, remedy) = self.describe_near_miss(near_miss);
+            return Some(found(cause, text).with_remedy(remedy));
+        }
+        if let Some(former) = &self.former_owner {
+            let FormerOwner {
+                owner,
+                ago,
+                is_member_away,
+            } = former;
+            let had = format!(
+                "{} had this name until {} ago",
+                capitalize(&owner.phrase()),
+                age(*ago)
+            );
+            return Some(if *is_member_away {
+                let text = format!("{had}, and {} is unreachable.", owner.host);
+                found("member_away", text)
+                    .with_remedy(format!("Check that Portolan is running on {}.", owner.host))
+            } else {
+                found("removed", format!("{had}."))
+            });
+        }
+        if let Some(failure) = &self.kubernetes {
+            let (cause, text, remedy) = failure.describe();
+            return Some(found(cause, text).with_remedy(remedy));
+        }
+        if let Some(away) = self.docker_away {
+            let away = age(away);
+            let text =
+                format!("Docker has been unreachable for {away}, so new containers are not seen.");
+            // The remedy depends on the cause, and comes with the related problem.
+            return Some(found("docker_away", text));
+        }
+        let typo = self.similar.iter().find(|(_, is_typo)| *is_typo);
+        let typo = typo.filter(|_| self.cached.is_none());
+        typo.map(|(similar, _)| found("misspelled", format!("Did you mean {similar}?")))
+    }
+
+    /// Diagnoses a name that no local source has any connection to.
+    fn diagnose_unknown(&self) -> Diagnosis {
+        let (name, effect) = (&self.name, self.effect());
+        let not_local = format!("{name} is not a local name.");
+        if let Some(decider) = self.decider.as_ref().filter(|it| is_catch_all(&it.name)) {
+            let title = format!("{name} resolves to the client's own address.");
+            let text = format!(
+                "{} answers queries for all unknown names.",
+                decider.phrase()
+            );
+            return Diagnosis::new("whoami", title, text);
+        }
+        if self.is_refused {
+            let client = &self.client;
+            let text = format!("Queries from {client} are not forwarded, so it gets REFUSED.");
+            let forward = config_ref("forward", &self.forward).phrase();
+            let remedy = format!("Add the client's network to allow_from of {forward}.");
+            return Diagnosis::new("client_refused", not_local, text).with_remedy(remedy);
+        }
+        if self.is_special {
+            let (title, text) = special::reason(name);
+            return Diagnosis::new("special", title, format!("{text} {effect}"));
+        }
+        if let Some(cached) = self.cached {
+            return self.diagnose_cached(cached.remaining, cached.is_failure);
+        }
+        if !self.upstreams.is_empty() {
+            return self.diagnose_forwarded();
+        }
+        let Some(decider) = &self.decider else {
+            let text =
+                format!("It is not a local name, and no upstream is configured for it. {effect}");
+            let remedy = "Add forward to the server block, or remove fallthrough.";
+            return Diagnosis::new("nowhere", self.answer_title(), text).with_remedy(remedy);
+        };
+        let decides = format!("{} has no fallthrough for this name.", decider.phrase());
+        let remedy = self.forwarding_remedy(decider);
+        if self.result == ClientResult::NoResponse {
+            let title = format!("{name} gets no answer.");
+            let text = format!("It is not a local name, and {decides}");
+            return Diagnosis::new("dropped", title, text).with_remedy(remedy);
+        }
+        Diagnosis::new("unknown", not_local, format!("{decides} {effect}")).with_remedy(remedy)
+    }
+
+    /// Returns the remedy that lists all changes needed to forward a name that `decider` stops.
+    fn forwarding_remedy(&self, decider: &ConfigRef) -> String {
+        // A pool has no `fallthrough` property: it passes names on whenever a stage follows it.
+        if decider.name == "pool" && self.lacks_forward {
+            return "Add forward to the server block to resolve unknown names upstream.".to_owned();
+        }
+        let mut targets = vec![format!("to {}", decider.phrase())];
+        let further = self.further_deciders.iter();
+        targets.extend(further.map(|it| format!("to {}", it.phrase())));
+        let forward = match self.lacks_forward {
+            true => ", and forward to the server block,",
+            false => "",
+        };
+        format!(
+            "Add fallthrough {}{forward} to resolve unknown names upstream.",
+            join_list(&targets)
+        )
+    }
+
+    /// Diagnoses an answer from the cache.
+    fn diagnose_cached(&self, remaining: Option<u32>, is_failure: bool) -> Diagnosis {
+        let until = match remaining {
+            Some(seconds) => format!("is cached for another {seconds} s."),
+            None => {
+                "has expired, but is served from the cache until an upstream answers.".to_owned()
+            }
+        };
+        if is_failure {
+            let title = format!("The lookup of {} fails.", self.name);
+            let text = format!("No upstream answered. The failure {until}");
+            return Diagnosis::new("failed", title, text);
+        }
+        let text = format!("The answer came from an upstream and {until}");
+        let remedy = format!(
+            "If the answer is out of date, run portolan flush {}",
+            self.name
+        );
+        let is_denied =
+            matches!(&self.result, ClientResult::Response { values, .. } if values.is_empty());
+        let cause = if is_denied { "denied" } else { "cached" };
+        Diagnosis::new(cause, self.answer_title(), text).with_remedy(remedy)
+    }
+
+    /// Diagnoses a query that is forwarded to upstreams.
+    fn diagnose_forwarded(&self) -> Diagnosis {
+        let name = &self.name;
+        if let ClientResult::Response { code, .. } = &self.result {
+            let text = match (&self.forward_failure, &**code) {
+                (Some(failure), _) => {
+                    format!("No upstream answered: {failure}. {}", self.effect())
+                }
+                (None, "NOERROR" | "NXDOMAIN") => "The answer comes from an upstream.".to_owned(),
+                (None, code) => format!("An upstream answered {code}."),
+            };
+            return Diagnosis::new("forwarded", self.answer_title(), text);
+        }
+        let failures = self.upstreams.iter().map(|upstream| {
+            let failure = upstream.failure.as_ref()?;
+            Some(format!("{} {failure}", upstream.address))
+        });
+        if let Some(failures) = failures.collect::<Option<Vec<String>>>() {
+            let text = format!("{}, so clients get SERVFAIL.", join_list(&failures));
+            let many = if failures.len() > 1 {
+                "upstreams"
+            } else {
+                "upstream"
+            };
+            let is_unreachable = |failure: &String| {
+                let mut causes = ["refuses", "times out", "cannot be reached"].iter();
+                causes.any(|cause| failure.ends_with(cause))
+            };
+            // For other causes, the problem in the registry has the remedy.
+            let remedy = match failures.iter().all(is_unreachable) {
+                true => format!("Check that this host can reach the {many}."),
+                false => "Run portolan status to see the cause and the fix.".to_owned(),
+            };
+            return Diagnosis::new("no_upstream", format!("The lookup of {name} fails."), text)
+                .with_remedy(remedy);
+        }
+        let order: Vec<&str> = self.upstreams.iter().map(|it| &*it.address).collect();
+        let text = match &order[..] {
+            [] => String::new(),
+            [only] => format!("The query is sent to {only}."),
+            [first, then @ ..] => format!(
+                "The query is sent to {first} first, then to {}.",
+                then.join(", then to ")
+            ),
+        };
+        Diagnosis::new("forwarded", format!("{name} is looked up upstream."), text)
+    }
+
+    /// Returns the cause, a sentence and a remedy for a source that almost provides the name.
+    fn describe_near_miss(&self, near_miss: &NearMiss) -> (&'static str, String, String) {
+        let (who, name) = (near_miss.owner.short(), &self.name);
+        let container = near_miss.owner.name.as_deref().unwrap_or_default();
+        let has = format!("{} has", capitalize(&who));
+        match &near_miss.why {
+            NearMissReason::Stopped if near_miss.owner.kind == "service" => (
+                "stopped",
+                format!("{has} this name, but none of its tasks is running."),
+                format!("Run docker service ps {container} to see why."),
+            ),
+            NearMissReason::Stopped => (
+                "stopped",
+                format!("{has} this name, but is stopped."),
+                format!("Run docker start {container}"),
+            ),
+            NearMissReason::Unhealthy => (
+                "unhealthy",
+                format!("{has} this name, but is not healthy."),
+                format!("Run docker inspect {container} to see why."),
+            ),
+            NearMissReason::WrongLabel { label, right } => (
+                "wrong_label",
+                format!("{has} this name in {label}, a label that is not read."),
+                match &**label {
+                    "com.docker.compose.service" => format!(
+                        "Add the label {right}={name}, or name every service: add \
+                         \"names {{service}}.{{project}}.ZONE\" to docker-cluster."
+                    ),
+                    _ => format!("Add the label {right}={name}."),
+                },
+            ),
+            NearMissReason::OnlyPublished { right } => (
+                "only_published",
+                format!("{has} this name in a label that only publishes it to other DNS servers."),
+                format!("To serve the name here too, add the label {right}={name}."),
+            ),
+            NearMissReason::BadName { text } => (
+                "bad_name",
+                format!("{has} \"{text}\" in its label, which is not a valid DNS name."),
+                format!("Change the label to {name}."),
+            ),
+            NearMissReason::RuleNotRead { written } => (
+                "rule_not_read",
+                format!("{has} this name in a Traefik rule, but Traefik labels are not read."),
+                format!("Add traefik_labels to docker-cluster ({written})."),
+            ),
+            NearMissReason::NotSelected { written, labels } => (
+                "not_selected",
+                format!(
+                    "{} has this name, but the \"only\" filter excludes it.",
+                    capitalize(&who)
+                ),
+                format!(
+                    "Change its label {}, or \"only\" in docker-cluster ({written}).",
+                    labels.join(" or ")
+                ),
+            ),
+            NearMissReason::BadLine { error } => (
+                "bad_line",
+                format!("{has} this name, but {error}."),
+                "Fix that line.".to_owned(),
+            ),
+            NearMissReason::NoAddress => (
+                "no_address",
+                format!("{has} this name, but the address of this host is unknown."),
+                "Set HOSTIP to the address of this host.".to_owned(),
+            ),
+            NearMissReason::LeftOut { cause, why, remedy } => (
+                cause,
+                format!("{has} this name, but {why}."),
+                (*remedy).to_owned(),
+            ),
+            NearMissReason::OtherBlock(other) => self.other_block(&near_miss.owner, other),
+        }
+    }
+
+    /// Returns the cause, a sentence and a remedy for a name that `owner` has in another block.
+    fn other_block(
+        &self,
+        owner: &RecordOwner,
+        other: &ConfigRef,
+    ) -> (&'static str, String, String) {
+        let (who, other) = (capitalize(&owner.short()), quoted(other).phrase());
+        let has = format!("{who} has this name in the server block {other}");
+        let Some(query_block) = &self.block else {
+            let name = &self.name;
+            let remedy = format!("Add the zone of {name} to the server block {other}.");
+            return ("other_block", format!("{has}."), remedy);
+        };
+        // Quote the root zone, because a dot alone would be read as the end of the sentence.
+        let query_block = match &*query_block.name {
+            "." => quoted(query_block),
+            _ => query_block.clone(),
+        };
+        let remedy = match &*owner.kind {
+            "container" | "service" => format!("Add docker-cluster to {}.", query_block.name),
+            _ => format!("Add the name to the server block {}.", query_block.name),
+        };
+        let text = format!("{has}, but the query goes to {}.", query_block.phrase());
+        ("other_block", text, remedy)
+    }
+
+    /// Returns the near miss that can be the main cause, if any.
+    fn main_near_miss(&self) -> Option<&NearMiss> {
+        let first = self.near_misses.first();
+        first.filter(|it| self.block.is_some() || matches!(it.why, NearMissReason::OtherBlock(_)))
+    }
+
+    /// Returns the secondary causes and similar names to list in addition to the main `cause`.
+    fn secondary_causes(&self, cause: &str) -> Vec<SecondaryCause> {
+        let mut near: Vec<SecondaryCause> = Vec::new();
+        let is_cause = |what: &str, first: bool| {
+            first && self.main_near_miss().is_some() && (what == cause || cause == "no_block")
+        };
+        for (index, near_miss) in self.near_misses.iter().enumerate() {
+            let (what, text, remedy) = self.describe_near_miss(near_miss);
+            if !is_cause(what, index == 0) {
+                near.push(SecondaryCause {
+                    cause: what.to_owned(),
+                    text,
+                    remedy: Some(remedy),
+                });
+            }
+        }
+        if matches!(
+            cause,
+            "not_in_zone" | "unknown" | "nowhere" | "dropped" | "special" | "forwarded" | "denied"
+        ) {
+            near.extend(self.unread.iter().map(|text| SecondaryCause {
+                cause: "not_read".to_owned(),
+                text: text.clone(),
+                remedy: None,
+            }));
+        }
+        near.truncate(MAX_SECONDARY_CAUSES);
+        if self.known == LocalData::Nothing && !matches!(cause, "zone" | "hidden_by_zone") {
+            // If the main cause is a typo, it already names the first suggestion.
+            let is_cause = |(_, is_typo): &&(String, bool)| cause == "misspelled" && *is_typo;
+            let main_index = self.similar.iter().position(|similar| is_cause(&similar));
+            let others = self.similar.iter().enumerate();
+            let others = others.filter(|(index, _)| Some(*index) != main_index);
+            near.extend(others.map(|(_, (name, _))| SecondaryCause {
+                cause: "misspelled".to_owned(),
+                text: name.clone(),
+                remedy: None,
+            }));
+        }
+        near
+    }
+
+    /// Returns a title that describes the client's result.
+    fn answer_title(&self) -> String {
+        let name = &self.name;
+        match &self.result {
+            ClientResult::Response { code, values } if code == "NOERROR" && values.is_empty() => {
+                format!("{name} has no {} record.", self.rtype)
+            }
+            ClientResult::Response { code, values } if code == "NOERROR" => {
+                format!("{name} is {}.", join_abridged(values, MAX_VALUES))
+            }
+            ClientResult::Response { code, .. } if code == "NXDOMAIN" => {
+                format!("{name} does not exist.")
+            }
+            ClientResult::Response { code, .. } if code == "REFUSED" => {
+                format!("The query for {name} is refused.")
+            }
+            ClientResult::Response { .. } => format!("The lookup of {name} fails."),
+            ClientResult::NoResponse => format!("{name} gets no answer."),
+            ClientResult::Upstreams => format!("{name} is looked up upstream."),
+        }
+    }
+
+    /// Returns a sentence that describes the effect on clients.
+    fn effect(&self) -> String {
+        match &self.result {
+            ClientResult::NoResponse => "Clients get no answer.".to_owned(),
+            ClientResult::Upstreams => "The query is forwarded upstream.".to_owned(),
+            ClientResult::Response { code, values } if code == "NOERROR" && values.is_empty() => {
+                "Clients get an empty answer.".to_owned()
+            }
+            ClientResult::Response { code, values } if code == "NOERROR" => {
+                format!("Clients get {}.", join_abridged(values, MAX_VALUES))
+            }
+            ClientResult::Response { code, .. } => format!("Clients get {code}."),
+        }
+    }
+
+    /// Returns the response code, if there is a response.
+    fn code(&self) -> Option<&str> {
+        match &self.result {
+            ClientResult::Response { code, .. } => Some(code),
+            ClientResult::NoResponse | ClientResult::Upstreams => None,
+        }
+    }
+
+    /// Returns sentences that name the sources of the answer, with `how` appended to the first, and
+    /// any addresses that are being held.
+    fn attribution(&self, how: &str) -> String {
+        let is_live = |owner: &&RecordOwner| self.held.iter().all(|(held, _)| held != *owner);
+        let owners: Vec<String> = self
+            .owners
+            .iter()
+            .filter(is_live)
+            .map(RecordOwner::phrase)
+            .collect();
+        let mut sentences = match owners.len() {
+            0 => Vec::new(),
+            _ => vec![format!(
+                "The answer comes from {}{how}.",
+                join_abridged(&owners, MAX_VALUES)
+            )],
+        };
+        sentences.extend(self.held.iter().take(MAX_VALUES).map(|(owner, left)| {
+            format!(
+                "{} has lost its addresses, and address_hold keeps the last ones for another {}.",
+                capitalize(&owner.phrase()),
+                age(*left)
+            )
+        }));
+        sentences.join(" ")
+    }
+}
+
+fn quoted(block: &ConfigRef) -> ConfigRef {
+    config_ref(&format!("\"{}\"", block.name), &block.written)
+}
+
+/// Returns the noun for an owner's kind.
+fn kind(owner: &RecordOwner) -> &'static str {
+    match &*owner.kind {
+        "container" => "container",
+        "service" => "service",
+        "pool" => "pool",
+        "kubernetes" => "object",
+        "traefik" => "router",
+        _ => "line",
+    }
+}
+
+/// Returns whether a directive answers from the record table, the cache or upstreams.
+fn is_lookup_directive(directive: &str) -> bool {
+    matches!(
+        directive,
+        "hosts"
+            | "pool"
+            | "k8s_gateway"
+            | "docker-cluster"
+            | "traefik-externals"
+            | "cache"
+            | "forward"
+    )
+}
+
+/// Returns whether a directive answers all names that no other directive has.
+fn is_catch_all(directive: &str) -> bool {
+    directive == "whoami"
+}
+
+fn config_ref(name: &str, written: &Option<String>) -> ConfigRef {
+    ConfigRef {
+        name: name.to_owned(),
+        written: written.clone(),
+    }
+}
+
+/// The maximum number of values or owners listed in one sentence.
+const MAX_VALUES: usize = 4;
+
+/// The maximum number of secondary causes.
+const MAX_SECONDARY_CAUSES: usize = 3;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,103 @@
+//! Causes that arise where local names and public names share a domain.
+
+use super::Diagnosis;
+use super::MAX_VALUES;
+use crate::explain::facts::BypassedLocalName;
+use crate::explain::facts::LocalData;
+use crate::explain::facts::QueryFacts;
+use crate::text::join_abridged;
+use crate::text::join_list;
+
+/// Top-level domains that have no public zones below them.
+const PRIVATE_DOMAINS: [&str; 13] = [
+    "arpa",
+    "corp",
+    "docker",
+    "example",
+    "home",
+    "internal",
+    "intranet",
+    "invalid",
+    "lan",
+    "local",
+    "localdomain",
+    "localhost",
+    "test",
+];
+
+impl QueryFacts {
+    /// Explains a forwarded answer that leads to a local name.
+    pub(super) fn public_alias(&self) -> Option<Diagnosis> {
+        let BypassedLocalName {
+            name: target,
+            values,
+        } = self.bypassed.as_ref()?;
+        let name = &self.name;
+        let local = match values.is_empty() {
+            true => format!("no {} record", self.rtype),
+            false => join_abridged(values, MAX_VALUES),
+        };
+        let text = format!(
+            "Its public CNAME leads to {target}, which is also a local name, with {local}. The \
+             upstream has followed the CNAME, so the local name is not used."
+        );
+        let remedy = format!(
+            "Make {name} a local name too: add it to the container label or the hosts file line \
+             that defines {target}."
+        );
+        Some(Diagnosis::new("public_alias", self.answer_title(), text).with_remedy(remedy))
+    }
+
+    /// Extends a diagnosis to say that the local name hides public records of other types, if that
+    /// may be the case.
+    pub(super) fn with_hidden_types(&self, found: Diagnosis) -> Diagnosis {
+        let (Some(hidden), Some(decider)) = (&self.hidden_types, &self.decider) else {
+            return found;
+        };
+        let is_address = matches!(
+            &*self.rtype,
+            "A" | "AAAA" | "PTR" | "HTTPS" | "SVCB" | "ANY"
+        );
+        let text = match &self.known {
+            LocalData::OtherTypes(types) if !is_address && !types.is_empty() => format!(
+                "The name has only {} records. Queries for a local name are not forwarded, so any {} record in the \
+                 public zone is hidden.",
+                join_list(types),
+                self.rtype
+            ),
+            LocalData::Records if self.is_bare_domain() && found.remedy.is_none() => format!(
+                "{} Any MX and TXT records of the public domain are hidden.",
+                found.text
+            ),
+            _ => return found,
+        };
+        let directive = decider.phrase();
+        let missing: Vec<String> = hidden.missing.iter().map(ToString::to_string).collect();
+        if missing.is_empty() {
+            let remedy = format!(
+                "{directive} has no fallthrough_unsupported. Use hosts or a container label for this \
+                 name, or serve the zone from a file with all of its records."
+            );
+            return Diagnosis { text, ..found }.with_remedy(remedy);
+        }
+        let mut changes = vec![format!("{} to {directive}", join_list(&missing))];
+        let further = self.further_deciders.iter();
+        changes.extend(further.map(|it| format!("fallthrough to {}", it.phrase())));
+        changes.extend(
+            self.lacks_forward
+                .then(|| "forward to the server block".to_owned()),
+        );
+        let remedy = format!(
+            "Add {} to have other types forwarded.",
+            changes.join(", and ")
+        );
+        Diagnosis { text, ..found }.with_remedy(remedy)
+    }
+
+    /// Returns whether the name looks like a registered domain. Without the public suffix list, a
+    /// domain such as example.co.uk is missed; a query for its MX record is still explained.
+    fn is_bare_domain(&self) -> bool {
+        let top = self.name.split_once('.').map(|(_, top)| top);
+        top.is_some_and(|top| !top.contains('.') && !PRIVATE_DOMAINS.contains(&top))
+    }
+}

@@ -1,0 +1,467 @@
+use std::time::Duration;
+
+use super::*;
+use crate::explain::facts::CacheEntryFacts;
+use crate::explain::facts::UpstreamFacts;
+
+const NAME: &str = "app.example.org";
+
+/// Returns the facts of a name that is not local and is forwarded.
+fn facts() -> QueryFacts {
+    QueryFacts {
+        name: NAME.to_owned(),
+        rtype: "A".to_owned(),
+        client: "192.0.2.50".to_owned(),
+        block: Some(config_ref("example.org", Some("Corefile:20"))),
+        result: ClientResult::Upstreams,
+        ..QueryFacts::default()
+    }
+}
+
+fn config_ref(name: &str, written: Option<&str>) -> ConfigRef {
+    ConfigRef {
+        name: name.to_owned(),
+        written: written.map(str::to_owned),
+    }
+}
+
+/// Returns a container on this host, or on the host `attic`.
+fn container(name: &str, here: bool) -> RecordOwner {
+    RecordOwner {
+        kind: "container".to_owned(),
+        name: Some(name.to_owned()),
+        host: if here { "nas" } else { "attic" }.to_owned(),
+        here,
+        ..RecordOwner::default()
+    }
+}
+
+/// Returns a line of the hosts file as an owner.
+fn line(number: usize) -> RecordOwner {
+    RecordOwner {
+        kind: "hosts".to_owned(),
+        file: Some("/etc/hosts.d/hosts".to_owned()),
+        line: Some(number),
+        host: "nas".to_owned(),
+        here: true,
+        ..RecordOwner::default()
+    }
+}
+
+fn response(code: &str, values: &[&str]) -> ClientResult {
+    ClientResult::Response {
+        code: code.to_owned(),
+        values: values.iter().map(|&value| value.to_owned()).collect(),
+    }
+}
+
+/// Returns the facts of a local name with these values and owners.
+fn known(values: &[&str], owners: Vec<RecordOwner>) -> QueryFacts {
+    QueryFacts {
+        result: response("NOERROR", values),
+        known: LocalData::Records,
+        decider: Some(config_ref("docker-cluster", Some("Corefile:5"))),
+        owners,
+        ..facts()
+    }
+}
+
+/// Asserts the cause and the wording of a diagnosis: title, text, and the remedy after an arrow.
+/// `@` in `expected` stands for the name.
+fn check(facts: &QueryFacts, cause: &str, expected: &str) {
+    let (found, _) = diagnose(facts);
+    let remedy = found
+        .remedy
+        .map_or_else(String::new, |remedy| format!(" -> {remedy}"));
+    let sentences = format!("{} {}", found.title, found.text);
+    let actual = format!("{}{remedy}", sentences.trim_end());
+    assert_eq!((found.cause, actual), (cause, expected.replace('@', NAME)));
+}
+
+#[test]
+fn local_answers_name_their_sources() {
+    let web = || container("web", true);
+    let router = RecordOwner {
+        kind: "traefik".to_owned(),
+        file: Some("/etc/traefik/nas.yml".to_owned()),
+        router: Some("nas".to_owned()),
+        ..RecordOwner::default()
+    };
+    let both = vec![web(), container("app", false)];
+    for (facts, cause, expected) in [
+        (
+            known(&["192.0.2.10"], vec![web()]),
+            "known",
+            "@ is 192.0.2.10. The answer comes from container web on this host.",
+        ),
+        (
+            known(&["192.0.2.10", "192.0.2.11"], both),
+            "known",
+            "@ is 192.0.2.10 and 192.0.2.11. The answer comes from container web on this host and \
+             container app on attic.",
+        ),
+        (
+            known(&["192.0.2.99"], vec![line(3)]),
+            "known",
+            "@ is 192.0.2.99. The answer comes from line 3 of /etc/hosts.d/hosts.",
+        ),
+        (
+            known(&["192.0.2.10"], vec![router]),
+            "known",
+            "@ is 192.0.2.10. The answer comes from router nas in nas.yml.",
+        ),
+        (
+            QueryFacts {
+                lingers: Some(Duration::from_secs(3)),
+                ..known(&["192.0.2.10"], vec![web()])
+            },
+            "lingers",
+            "@ is 192.0.2.10 for another 3 s. Container web on this host has stopped.",
+        ),
+        (
+            QueryFacts {
+                shadowed: Some((web(), "hosts".to_owned())),
+                ..known(&["192.0.2.99"], vec![line(3)])
+            },
+            "covered",
+            "@ is 192.0.2.99. The answer comes from line 3 of /etc/hosts.d/hosts. Container web \
+             on this host is shadowed by hosts, which runs first. -> Remove the line if the \
+             container should answer.",
+        ),
+        (
+            QueryFacts {
+                wildcard: Some("*.example.org".to_owned()),
+                ..known(&["192.0.2.10"], vec![container("proxy", true)])
+            },
+            "wildcard",
+            "@ is 192.0.2.10. The answer comes from container proxy on this host, through the \
+             wildcard *.example.org.",
+        ),
+    ] {
+        check(&facts, cause, expected);
+    }
+}
+
+#[test]
+fn aliases_and_other_types_are_explained() {
+    let web = || container("web", true);
+    let aliases = |names: &[&str]| names.iter().map(|&name| name.to_owned()).collect();
+    for (facts, cause, expected) in [
+        (
+            QueryFacts {
+                result: response("SERVFAIL", &[]),
+                known: LocalData::Loop,
+                aliases: aliases(&["b.example.org", NAME, "b.example.org"]),
+                ..known(&[], vec![web()])
+            },
+            "alias_loop",
+            "@ is an alias that leads back to itself. The CNAME chain is @, b.example.org. \
+             Clients get SERVFAIL. -> Change portolan.target of container web.",
+        ),
+        (
+            QueryFacts {
+                result: ClientResult::Upstreams,
+                aliases: aliases(&["cdn.example.net"]),
+                ..known(&[], vec![web()])
+            },
+            "alias",
+            "@ is an alias of cdn.example.net. The answer comes from container web on this host. \
+             The query is forwarded upstream.",
+        ),
+        (
+            QueryFacts {
+                rtype: "AAAA".to_owned(),
+                known: LocalData::OtherTypes(vec!["A".to_owned()]),
+                ..known(&[], vec![web()])
+            },
+            "other_type",
+            "@ has no AAAA record. The name has only A records, so the answer is empty.",
+        ),
+    ] {
+        check(&facts, cause, expected);
+    }
+}
+
+#[test]
+fn near_misses_are_explained() {
+    let web = || container("web", true);
+    let text = |text: &str| text.to_owned();
+    for (owner, why, cause, expected) in [
+        (
+            web(),
+            NearMissReason::Stopped,
+            "stopped",
+            "Container web has this name, but is stopped. % -> Run docker start web",
+        ),
+        (
+            web(),
+            NearMissReason::Unhealthy,
+            "unhealthy",
+            "Container web has this name, but is not healthy. % -> Run docker inspect web to see \
+             why.",
+        ),
+        (
+            web(),
+            NearMissReason::WrongLabel {
+                label: text("joyride.hostname"),
+                right: text("joyride.host.name"),
+            },
+            "wrong_label",
+            "Container web has this name in joyride.hostname, a label that is not read. % -> Add \
+             the label joyride.host.name=@.",
+        ),
+        (
+            web(),
+            NearMissReason::BadName {
+                text: format!("http://{NAME}/"),
+            },
+            "bad_name",
+            "Container web has \"http://@/\" in its label, which is not a valid DNS name. % -> \
+             Change the label to @.",
+        ),
+        (
+            web(),
+            NearMissReason::RuleNotRead {
+                written: text("Corefile:5"),
+            },
+            "rule_not_read",
+            "Container web has this name in a Traefik rule, but Traefik labels are not read. % -> \
+             Add traefik_labels to docker-cluster (Corefile:5).",
+        ),
+        (
+            line(4),
+            NearMissReason::BadLine {
+                error: text("does not begin with an IP address"),
+            },
+            "bad_line",
+            "Line 4 of /etc/hosts.d/hosts has this name, but does not begin with an IP address. % \
+             -> Fix that line.",
+        ),
+        (
+            web(),
+            NearMissReason::NoAddress,
+            "no_address",
+            "Container web has this name, but the address of this host is unknown. % -> Set \
+             HOSTIP to the address of this host.",
+        ),
+        (
+            web(),
+            NearMissReason::OtherBlock(config_ref(".", Some("Corefile:1"))),
+            "other_block",
+            "Container web has this name in the server block \".\" (Corefile:1), but the query \
+             goes to example.org (Corefile:20). % -> Add docker-cluster to example.org.",
+        ),
+    ] {
+        for (result, effect) in [
+            (ClientResult::Upstreams, "The query is forwarded upstream."),
+            (response("NXDOMAIN", &[]), "Clients get NXDOMAIN."),
+            (ClientResult::NoResponse, "Clients get no answer."),
+        ] {
+            let near_miss = NearMiss {
+                owner: owner.clone(),
+                why: why.clone(),
+            };
+            let facts = QueryFacts {
+                result,
+                near_misses: vec![near_miss],
+                ..facts()
+            };
+            let expected = format!("@ is not a local name. {}", expected.replace('%', effect));
+            check(&facts, cause, &expected);
+        }
+    }
+}
+
+#[test]
+fn the_root_block_is_named_in_a_remedy() {
+    let facts = QueryFacts {
+        block: Some(config_ref(".", None)),
+        near_misses: vec![NearMiss {
+            owner: container("web", true),
+            why: NearMissReason::OtherBlock(config_ref("lan", None)),
+        }],
+        ..facts()
+    };
+    let expected = "@ is not a local name. Container web has this name in the server block \"lan\", but the \
+     query goes to \".\". The query is forwarded upstream. -> Add docker-cluster to \".\".";
+    check(&facts, "other_block", expected);
+}
+
+#[test]
+fn former_owners_unreachable_sources_and_typos_are_explained() {
+    let gone = |owner, is_member_away| QueryFacts {
+        former_owner: Some(FormerOwner {
+            owner,
+            ago: Duration::from_mins(5),
+            is_member_away,
+        }),
+        ..facts()
+    };
+    for (facts, cause, expected) in [
+        (
+            gone(container("app", false), true),
+            "member_away",
+            "@ is not a local name. Container app on attic had this name until 5 min ago, and \
+             attic is unreachable. The query is forwarded upstream. -> Check that Portolan is \
+             running on attic.",
+        ),
+        (
+            gone(container("web", true), false),
+            "removed",
+            "@ is not a local name. Container web on this host had this name until 5 min ago. The \
+             query is forwarded upstream.",
+        ),
+        (
+            QueryFacts {
+                docker_away: Some(Duration::from_mins(5)),
+                ..facts()
+            },
+            "docker_away",
+            "@ is not a local name. Docker has been unreachable for 5 min, so new containers are \
+             not seen. The query is forwarded upstream.",
+        ),
+        (
+            QueryFacts {
+                similar: vec![("api.example.org".to_owned(), true)],
+                ..facts()
+            },
+            "misspelled",
+            "@ is not a local name. Did you mean api.example.org? The query is forwarded \
+             upstream.",
+        ),
+    ] {
+        check(&facts, cause, expected);
+    }
+}
+
+#[test]
+fn the_handling_of_unknown_names_is_explained() {
+    let decided = |name: &str, result| QueryFacts {
+        result,
+        decider: Some(config_ref(name, Some("Corefile:5"))),
+        ..facts()
+    };
+    for (facts, cause, expected) in [
+        (
+            QueryFacts {
+                block: None,
+                result: response("REFUSED", &[]),
+                ..facts()
+            },
+            "no_block",
+            "No server block matches @. Clients get REFUSED. -> Add a server block for the zone \
+             of this name, or for \".\".",
+        ),
+        (
+            QueryFacts {
+                rtype: "AXFR".to_owned(),
+                result: response("REFUSED", &[]),
+                ..facts()
+            },
+            "transfer",
+            "@ is not transferred. Clients get REFUSED.",
+        ),
+        (
+            decided("whoami", response("NOERROR", &[])),
+            "whoami",
+            "@ resolves to the client's own address. whoami (Corefile:5) answers queries for all \
+             unknown names.",
+        ),
+        (
+            QueryFacts {
+                result: response("SERVFAIL", &[]),
+                ..facts()
+            },
+            "nowhere",
+            "The lookup of @ fails. It is not a local name, and no upstream is configured for it. \
+             Clients get SERVFAIL. -> Add forward to the server block, or remove fallthrough.",
+        ),
+        (
+            decided("docker-cluster", ClientResult::NoResponse),
+            "dropped",
+            "@ gets no answer. It is not a local name, and docker-cluster (Corefile:5) has no \
+             fallthrough for this name. -> Add fallthrough to docker-cluster (Corefile:5) to \
+             resolve unknown names upstream.",
+        ),
+        (
+            decided("docker-cluster", response("NXDOMAIN", &[])),
+            "unknown",
+            "@ is not a local name. docker-cluster (Corefile:5) has no fallthrough for this name. \
+             Clients get NXDOMAIN. -> Add fallthrough to docker-cluster (Corefile:5) to resolve \
+             unknown names upstream.",
+        ),
+        (
+            QueryFacts {
+                client: "203.0.113.7".to_owned(),
+                is_refused: true,
+                forward: Some("Corefile:13".to_owned()),
+                ..decided("forward", response("REFUSED", &[]))
+            },
+            "client_refused",
+            "@ is not a local name. Queries from 203.0.113.7 are not forwarded, so it gets \
+             REFUSED. -> Add the client's network to allow_from of forward (Corefile:13).",
+        ),
+        (
+            QueryFacts {
+                name: "printer.local".to_owned(),
+                is_special: true,
+                result: response("NXDOMAIN", &[]),
+                ..facts()
+            },
+            "special",
+            "printer.local is reserved for local networks. It is not forwarded to public \
+             upstreams (RFC 6762). Clients get NXDOMAIN.",
+        ),
+    ] {
+        check(&facts, cause, expected);
+    }
+}
+
+#[test]
+fn cached_and_forwarded_answers_are_explained() {
+    let cached = |result, remaining| QueryFacts {
+        result,
+        cached: Some(CacheEntryFacts {
+            remaining: Some(remaining),
+            is_failure: false,
+        }),
+        ..facts()
+    };
+    let upstreams = |failures: [Option<&str>; 2]| QueryFacts {
+        upstreams: [("127.0.0.2:53", failures[0]), ("127.0.0.3:53", failures[1])]
+            .map(|(address, failure)| UpstreamFacts {
+                address: address.to_owned(),
+                failure: failure.map(str::to_owned),
+            })
+            .into(),
+        ..facts()
+    };
+    for (facts, cause, expected) in [
+        (
+            cached(response("NOERROR", &["203.0.113.5"]), 212),
+            "cached",
+            "@ is 203.0.113.5. The answer came from an upstream and is cached for another 212 s. \
+             -> If the answer is out of date, run portolan flush @",
+        ),
+        (
+            cached(response("NXDOMAIN", &[]), 25),
+            "denied",
+            "@ does not exist. The answer came from an upstream and is cached for another 25 s. \
+             -> If the answer is out of date, run portolan flush @",
+        ),
+        (
+            upstreams([Some("refuses"), Some("times out")]),
+            "no_upstream",
+            "The lookup of @ fails. 127.0.0.2:53 refuses and 127.0.0.3:53 times out, so clients \
+             get SERVFAIL. -> Check that this host can reach the upstreams.",
+        ),
+        (
+            upstreams([None, Some("times out")]),
+            "forwarded",
+            "@ is looked up upstream. The query is sent to 127.0.0.2:53 first, then to \
+             127.0.0.3:53.",
+        ),
+    ] {
+        check(&facts, cause, expected);
+    }
+}

@@ -1,0 +1,146 @@
+//! Diagnosis of answers from zones.
+
+use super::Diagnosis;
+use super::kind;
+use crate::api::RecordOwner;
+use crate::explain::facts::ClientResult;
+use crate::explain::facts::DeeperName;
+use crate::explain::facts::LocalData;
+use crate::explain::facts::QueryFacts;
+use crate::explain::facts::ZoneFacts;
+use crate::explain::facts::ZoneState;
+use crate::text::capitalize;
+
+impl QueryFacts {
+    /// Diagnoses an answer from a zone. Returns `None` if no zone answers, or if the records come
+    /// from another source, which is then the cause.
+    pub(super) fn diagnose_zone(&self) -> Option<Diagnosis> {
+        let zone = self.zone.as_ref()?;
+        let (subject, effect) = (capitalize(&zone.phrase()), self.effect());
+        if let Some(reason) = zone.state.unavailable_reason() {
+            let text = format!("{subject} {reason}. {effect}");
+            return Some(
+                Diagnosis::new("zone_missing", self.answer_title(), text)
+                    .with_remedy(zone.remedy()),
+            );
+        }
+        if let Some(owner) = &self.hidden_by_zone {
+            return Some(self.diagnose_hidden(zone, owner));
+        }
+        if let Some(cut) = self.cut(zone) {
+            let effect = match &self.result {
+                ClientResult::Response { code, values }
+                    if code == "NOERROR" && values.is_empty() =>
+                {
+                    "Clients are referred to them."
+                }
+                _ => &effect,
+            };
+            let text = format!("{subject} delegates {cut} to other servers. {effect}");
+            return Some(Diagnosis::new("delegated", self.zone_title(zone), text));
+        }
+        if self.known != LocalData::Nothing {
+            return None;
+        }
+        if let Some(deeper) = self
+            .deeper_name
+            .as_ref()
+            .filter(|_| self.near_misses.is_empty())
+        {
+            return Some(self.blocked_by(zone, deeper));
+        }
+        if self.aliases.is_empty() && self.code() == Some("NXDOMAIN") {
+            let text = format!("{subject} does not contain this name. {effect}");
+            let denied = Diagnosis::new("not_in_zone", self.answer_title(), text);
+            if self.near_misses.is_empty() && zone.file_error.is_some() {
+                return Some(denied.with_file_error(zone));
+            }
+            if zone.has_doubled_name {
+                let (name, apex) = (&self.name, &zone.apex);
+                let remedy = format!(
+                    "The zone file contains {name}.{apex}: write \"{name}.\" with a final dot."
+                );
+                return Some(denied.with_remedy(remedy));
+            }
+            return self.diagnose_near_miss().or(Some(denied));
+        }
+        let text = match self.aliases.is_empty() {
+            true => format!("The answer comes from {}.", zone.phrase()),
+            false => format!("The answer comes from {}. {effect}", zone.phrase()),
+        };
+        Some(Diagnosis::new("zone", self.zone_title(zone), text).with_file_error(zone))
+    }
+
+    /// Explains a denial that is caused by another name of the zone.
+    fn blocked_by(&self, zone: &ZoneFacts, deeper: &DeeperName) -> Diagnosis {
+        let (name, other, subject) = (&self.name, &deeper.name, capitalize(&zone.phrase()));
+        let (title, effect) = (self.answer_title(), self.effect());
+        let Some(wildcard) = &deeper.wildcard else {
+            let text = format!(
+                "{subject} has no records for it. The name exists only because {other} is below \
+                 it. {effect}"
+            );
+            return Diagnosis::new("deeper_name", title, text);
+        };
+        let text = format!(
+            "{subject} contains {other}, so the wildcard {wildcard} does not cover {name} \
+             (RFC 4592). {effect}"
+        );
+        Diagnosis::new("deeper_name", title, text).with_remedy(format!(
+            "Add {name} to the label or the file that has {wildcard}."
+        ))
+    }
+
+    /// Explains why a zone ignores the records of `owner`.
+    fn diagnose_hidden(&self, zone: &ZoneFacts, owner: &RecordOwner) -> Diagnosis {
+        let (why, remedy) = match &zone.state {
+            ZoneState::Delegated(cut) => (
+                format!("delegates {cut} to other servers"),
+                format!("Choose a name outside of {cut}."),
+            ),
+            ZoneState::Signed => (
+                "was signed elsewhere".to_owned(),
+                "Add the name where the zone is signed.".to_owned(),
+            ),
+            _ => (
+                "has records of its own for the name".to_owned(),
+                format!(
+                    "Remove those records if the {} should answer, or choose another name.",
+                    kind(owner)
+                ),
+            ),
+        };
+        let (owner, zone_phrase) = (capitalize(&owner.phrase()), zone.phrase());
+        let text = format!("{owner} is ignored, because {zone_phrase} {why}.");
+        Diagnosis::new("hidden_by_zone", self.zone_title(zone), text).with_remedy(remedy)
+    }
+
+    /// Returns the zone cut that delegates the queried name. DS records at the cut itself are not
+    /// delegated (RFC 4035 §3.1.4.1).
+    fn cut<'z>(&self, zone: &'z ZoneFacts) -> Option<&'z str> {
+        match &zone.state {
+            ZoneState::Delegated(cut) if self.rtype != "DS" || *cut != self.name => Some(cut),
+            _ => None,
+        }
+    }
+
+    /// Returns a title that describes the zone's answer.
+    fn zone_title(&self, zone: &ZoneFacts) -> String {
+        match self.aliases.first() {
+            _ if self.cut(zone).is_some() => format!("{} is delegated.", self.name),
+            Some(alias) => format!("{} is an alias of {alias}.", self.name),
+            None => self.answer_title(),
+        }
+    }
+}
+
+impl Diagnosis {
+    /// Adds a note that the zone file's last change is not in effect, if the file has an error.
+    fn with_file_error(mut self, zone: &ZoneFacts) -> Self {
+        let Some(error) = &zone.file_error else {
+            return self;
+        };
+        self.text += " The last change of its file is not in effect.";
+        self.with_remedy(format!("Fix {error}"))
+    }
+}

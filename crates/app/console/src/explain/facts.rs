@@ -1,0 +1,397 @@
+//! The facts that are gathered about a query in order to explain its answer.
+
+pub(crate) mod collect;
+mod kubernetes;
+mod matches;
+pub(crate) mod rows;
+mod split;
+
+use std::time::Duration;
+
+use crate::api::RecordOwner;
+use crate::text::capitalize;
+
+/// Everything known about a query and about the sources that could have affected its answer. Names
+/// have no trailing dot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct QueryFacts {
+    /// The queried name.
+    pub(crate) name: String,
+    /// The queried type.
+    pub(crate) rtype: String,
+    /// The client's address.
+    pub(crate) client: String,
+    /// The server block that handles the query, named by its zone; `None` if no block matches.
+    pub(crate) block: Option<ConfigRef>,
+    /// The directive that decides, if one does.
+    pub(crate) decider: Option<ConfigRef>,
+    /// The other directives that would also stop the name from falling through.
+    pub(crate) further_deciders: Vec<ConfigRef>,
+    /// Whether the server block has no `forward`.
+    pub(crate) lacks_forward: bool,
+    /// The result that the client gets.
+    pub(crate) result: ClientResult,
+    /// The local records of the name.
+    pub(crate) known: LocalData,
+    /// The targets of the CNAME chain, in order.
+    pub(crate) aliases: Vec<String>,
+    /// The sources of the records in the answer.
+    pub(crate) owners: Vec<RecordOwner>,
+    /// A source whose records for the name are shadowed, and the directive that shadows them.
+    pub(crate) shadowed: Option<(RecordOwner, String)>,
+    /// The zone that answers, if one does.
+    pub(crate) zone: Option<ZoneFacts>,
+    /// A source whose records for the name the zone ignores.
+    pub(crate) hidden_by_zone: Option<RecordOwner>,
+    /// The wildcard that answers for the name, if any.
+    pub(crate) wildcard: Option<String>,
+    /// The remaining time for which the name is served, if its only owner has stopped.
+    pub(crate) lingers: Option<Duration>,
+    /// The owners that have lost the addresses in the answer, each with the remaining hold time.
+    pub(crate) held: Vec<(RecordOwner, Duration)>,
+    /// The sources that almost provide the name, most likely first.
+    pub(crate) near_misses: Vec<NearMiss>,
+    /// Sentences that describe places which may contain the name but are not read.
+    pub(crate) unread: Vec<String>,
+    /// The source that provided the name until recently.
+    pub(crate) former_owner: Option<FormerOwner>,
+    /// The time for which Docker has been unreachable, if its containers could provide the name.
+    pub(crate) docker_away: Option<Duration>,
+    /// The reason why a Kubernetes cluster that may provide the name is not being watched.
+    pub(crate) kubernetes: Option<KubernetesFailure>,
+    /// Whether the name fails because the first lists of a Kubernetes cluster are awaited.
+    pub(crate) awaits_kubernetes: bool,
+    /// Similar known names, each with whether it differs only by a likely typo.
+    pub(crate) similar: Vec<(String, bool)>,
+    /// Whether the client may not use the upstreams.
+    pub(crate) is_refused: bool,
+    /// Whether the name is a special-use name, which is not forwarded.
+    pub(crate) is_special: bool,
+    /// The cache entry that answers, if any.
+    pub(crate) cached: Option<CacheEntryFacts>,
+    /// The upstreams that `forward` would query, in order.
+    pub(crate) upstreams: Vec<UpstreamFacts>,
+    /// The file and line of the `forward` directive that covers the name.
+    pub(crate) forward: Option<String>,
+    /// The reason why this server itself failed the query after forwarding it.
+    pub(crate) forward_failure: Option<String>,
+    /// The setting that keeps queries for MX, TXT and similar types of the name from upstreams.
+    pub(crate) hidden_types: Option<HiddenTypes>,
+    /// A local name in the upstream's CNAME chain whose local records differ.
+    pub(crate) bypassed: Option<BypassedLocalName>,
+    /// The name in the zone that makes the zone deny the query.
+    pub(crate) deeper_name: Option<DeeperName>,
+}
+
+/// Details of a directive that answers for all types of its names, although it has only addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HiddenTypes {
+    /// The properties that the directive needs to let other types fall through. Empty if it does
+    /// not support that.
+    pub(crate) missing: Vec<&'static str>,
+}
+
+/// A local name in the CNAME chain of a forwarded answer, whose local records were bypassed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BypassedLocalName {
+    /// The name.
+    pub(crate) name: String,
+    /// The values that a query for the name itself gets.
+    pub(crate) values: Vec<String>,
+}
+
+/// A name in a zone whose existence changes the answer for another (RFC 4592 §2.2).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DeeperName {
+    /// The name that has records.
+    pub(crate) name: String,
+    /// The wildcard that would answer otherwise.
+    pub(crate) wildcard: Option<String>,
+}
+
+/// The reason why the objects of a Kubernetes cluster cannot be watched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct KubernetesFailure {
+    /// The name of the cluster.
+    pub(crate) cluster: String,
+    /// The kind of object that may not be listed; `None` if the API server is unreachable.
+    pub(crate) forbidden: Option<&'static str>,
+    /// A hint for fixing the error, or the missing RBAC rule.
+    pub(crate) detail: String,
+}
+
+/// A reference to a directive or server block, with its location in the configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ConfigRef {
+    /// The name of the directive, or the zone of the server block.
+    pub(crate) name: String,
+    /// The file and line, if known.
+    pub(crate) written: Option<String>,
+}
+
+/// The facts about the zone that contains a queried name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ZoneFacts {
+    /// The name of the zone.
+    pub(crate) apex: String,
+    /// The directive that serves the zone.
+    pub(crate) directive: ConfigRef,
+    /// The zone's state with respect to the queried name.
+    pub(crate) state: ZoneState,
+    /// The signing state, if this server signs the zone.
+    pub(crate) signing: Option<SigningFacts>,
+    /// Whether the zone contains the queried name with the zone's name appended again, which
+    /// suggests a missing trailing dot.
+    pub(crate) has_doubled_name: bool,
+    /// The number of records in the zone.
+    pub(crate) records: usize,
+    /// The error that prevents the current zone file from being loaded, if any.
+    pub(crate) file_error: Option<String>,
+}
+
+/// The state of the online DNSSEC signing of a zone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SigningFacts {
+    /// The key tags of the active keys.
+    pub(crate) keys: Vec<u16>,
+    /// Whether the zone uses compact denial of existence.
+    pub(crate) is_compact: bool,
+    /// The reason why the zone currently cannot be signed, if any.
+    pub(crate) error: Option<SigningError>,
+}
+
+/// The reason why a zone cannot be signed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SigningError {
+    /// Every key is either not yet active or no longer active.
+    NoActiveKey {
+        /// A clause that names one key and its state.
+        cause: String,
+        /// A sentence that says how to make that key sign.
+        remedy: String,
+    },
+    /// The system clock is earlier than the program's build date.
+    Clock,
+}
+
+/// The state of a zone with respect to one name in it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ZoneState {
+    /// The zone answers, and includes names from other directives.
+    Open,
+    /// The zone was signed elsewhere, so it includes no names from other directives.
+    Signed,
+    /// The name is delegated to other servers at this zone cut.
+    Delegated(String),
+    /// The zone was never loaded or transferred.
+    NotLoaded,
+    /// The zone has expired, because no primary has confirmed it for too long.
+    Expired,
+}
+
+/// The result that a client gets for an explained query.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ClientResult {
+    /// No response.
+    #[default]
+    NoResponse,
+    /// A response.
+    Response {
+        /// The response code.
+        code: String,
+        /// The values of the records of the queried type.
+        values: Vec<String>,
+    },
+    /// The result depends on upstreams, which have not been queried.
+    Upstreams,
+}
+
+/// The kind of local data that this server has for a queried name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum LocalData {
+    /// The name is not local.
+    #[default]
+    Nothing,
+    /// The name has records of the queried type.
+    Records,
+    /// The name has records of these types, but none of the queried type.
+    OtherTypes(Vec<String>),
+    /// The name's CNAME chain loops.
+    Loop,
+}
+
+/// A source that almost provides a queried name, and the reason why it does not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NearMiss {
+    /// The container, file or other source.
+    pub(crate) owner: RecordOwner,
+    /// The reason why the source does not provide the name.
+    pub(crate) why: NearMissReason,
+}
+
+/// The reason why a source does not provide a name that it mentions. The most likely reasons come
+/// first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum NearMissReason {
+    /// The container is not running.
+    Stopped,
+    /// The container is not healthy.
+    Unhealthy,
+    /// The name is in a label that is not read.
+    WrongLabel {
+        /// The label that contains the name.
+        label: String,
+        /// The label to use instead.
+        right: String,
+    },
+    /// The name is in a label for publishers, which does not affect local answers.
+    OnlyPublished {
+        /// The label that would also serve the name here.
+        right: String,
+    },
+    /// The label contains an invalid form of the name.
+    BadName {
+        /// The invalid text.
+        text: String,
+    },
+    /// The name is in a Traefik rule, but Traefik labels are not read.
+    RuleNotRead {
+        /// The file and line of `docker-cluster`.
+        written: String,
+    },
+    /// `only` does not select the container.
+    NotSelected {
+        /// The file and line of `docker-cluster`.
+        written: String,
+        /// The labels that `only` checks.
+        labels: Vec<String>,
+    },
+    /// The line that contains the name cannot be parsed.
+    BadLine {
+        /// A clause that describes the error.
+        error: String,
+    },
+    /// There is no address for the name.
+    NoAddress,
+    /// The source belongs to another server block.
+    OtherBlock(ConfigRef),
+    /// Another reason, such as that for which a Kubernetes object is skipped.
+    LeftOut {
+        /// The identifier of the cause.
+        cause: &'static str,
+        /// A clause that gives the reason.
+        why: String,
+        /// The suggested fix.
+        remedy: &'static str,
+    },
+}
+
+/// A source that provided a name until recently.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FormerOwner {
+    /// The container, file or other source.
+    pub(crate) owner: RecordOwner,
+    /// The time since the name was removed.
+    pub(crate) ago: Duration,
+    /// Whether the cluster member that hosts the source is unreachable.
+    pub(crate) is_member_away: bool,
+}
+
+/// The facts about the cache entry that answers a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CacheEntryFacts {
+    /// The remaining TTL in seconds; `None` if the entry has expired.
+    pub(crate) remaining: Option<u32>,
+    /// Whether the entry records that no upstream answered.
+    pub(crate) is_failure: bool,
+}
+
+/// The address and health of an upstream that a query would be sent to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UpstreamFacts {
+    /// Address and port.
+    pub(crate) address: String,
+    /// A phrase such as "times out" if the upstream is failing.
+    pub(crate) failure: Option<String>,
+}
+
+impl NearMissReason {
+    /// Returns whether a container has the name in a label that is read, which shows that it was
+    /// meant to provide the name.
+    pub(crate) fn is_in_read_label(&self) -> bool {
+        matches!(
+            self,
+            Self::Stopped
+                | Self::Unhealthy
+                | Self::BadName { .. }
+                | Self::NotSelected { .. }
+                | Self::NoAddress
+                | Self::OtherBlock(_)
+        )
+    }
+}
+
+impl KubernetesFailure {
+    /// Returns the cause, a sentence that describes it, and a remedy.
+    pub(crate) fn describe(&self) -> (&'static str, String, String) {
+        let Self {
+            cluster,
+            forbidden,
+            detail,
+        } = self;
+        match forbidden {
+            Some(kind) => (
+                "kubernetes_forbidden",
+                format!("Kubernetes ({cluster}) forbids listing {kind}."),
+                format!("Add to the ClusterRole: {detail}"),
+            ),
+            None => (
+                "kubernetes_away",
+                format!("Kubernetes ({cluster}) is unreachable."),
+                format!("{:.280}.", capitalize(detail)),
+            ),
+        }
+    }
+}
+
+impl ConfigRef {
+    /// Formats the name, followed by its location in parentheses if known.
+    pub(crate) fn phrase(&self) -> String {
+        match &self.written {
+            Some(written) => format!("{} ({written})", self.name),
+            None => self.name.clone(),
+        }
+    }
+}
+
+impl ZoneFacts {
+    /// Formats the zone and its location for use in a sentence.
+    pub(crate) fn phrase(&self) -> String {
+        ConfigRef {
+            name: format!("the zone {}", self.apex),
+            ..self.directive.clone()
+        }
+        .phrase()
+    }
+
+    /// Returns the remedy for a zone that is not loaded or has expired.
+    pub(crate) fn remedy(&self) -> &'static str {
+        match &*self.directive.name {
+            "secondary" => {
+                "Check that the primary is running and allows zone transfers to this host."
+            }
+            _ => "See the log for the error in the zone file.",
+        }
+    }
+}
+
+impl ZoneState {
+    /// Returns a phrase such as "has expired" if the zone is unavailable.
+    pub(crate) fn unavailable_reason(&self) -> Option<&'static str> {
+        match self {
+            Self::NotLoaded => Some("is not loaded"),
+            Self::Expired => Some("has expired"),
+            Self::Open | Self::Signed | Self::Delegated(_) => None,
+        }
+    }
+}

@@ -1,0 +1,574 @@
+//! Collects the facts that `explain` needs about a query from the table, the sources and the
+//! configuration.
+
+use std::sync::Arc;
+
+use portolan_docker::ContainerMatch;
+use portolan_docker::MatchReason;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_publish::PublishState;
+use portolan_server::Fallthrough;
+use portolan_server::LocalTraceResult;
+use portolan_server::QueryTrace;
+use portolan_server::TraceRequest;
+use portolan_server::TraceResult;
+use portolan_table::LayerId;
+use portolan_table::RecordSource;
+use portolan_table::RowExplanation;
+use portolan_table::RowListing;
+use portolan_table::TableStats;
+
+use super::CacheEntryFacts;
+use super::ClientResult;
+use super::ConfigRef;
+use super::FormerOwner;
+use super::LocalData;
+use super::NearMiss;
+use super::NearMissReason;
+use super::QueryFacts;
+use super::UpstreamFacts;
+use super::ZoneFacts;
+use super::kubernetes;
+use super::matches::SourceMatches;
+use super::rows::AttributedRow;
+use super::rows::attributed;
+use super::split;
+use crate::ConsoleHandles;
+use crate::active::ConfigLayout;
+use crate::active::block::ActiveBlock;
+use crate::active::inspector::SourceInspector;
+use crate::api::RecordOwner;
+use crate::api::SecondaryCause;
+use crate::records::hidden::EARLIER_STAGE;
+use crate::records::owner::owner;
+use crate::records::search::similar_names;
+use crate::records::type_and_value;
+use crate::sources::zones;
+use crate::status::members::is_member_unreachable;
+use crate::status::upstreams::failure;
+use crate::text::display_name;
+use crate::text::elapsed_since;
+
+/// The data collected to explain one query.
+pub(crate) struct CollectedFacts {
+    /// The input of the diagnosis.
+    pub(crate) facts: QueryFacts,
+    /// The table's rows for the name, or for the wildcard that matches it.
+    pub(crate) rows: Vec<AttributedRow>,
+    /// The size of each layer.
+    pub(crate) stats: TableStats,
+    /// The active configuration.
+    pub(crate) layout: Arc<ConfigLayout>,
+    /// The reason to report if no publisher is requested to publish the name.
+    pub(crate) unpublished_reason: PublishState,
+    /// Whether a Docker engine or file source failed to reply in time.
+    is_incomplete: bool,
+}
+
+/// The inputs from which the facts about one query are derived.
+struct FactCollector<'a> {
+    handles: &'a ConsoleHandles,
+    /// The active configuration.
+    layout: &'a ConfigLayout,
+    /// The server block that handles the query, if any.
+    block: Option<&'a ActiveBlock>,
+    trace_request: &'a TraceRequest,
+    /// The trace of the query through the server.
+    trace: &'a QueryTrace,
+    /// The table's rows for the name.
+    rows: &'a [AttributedRow],
+    /// The containers and file lines that mention the name.
+    source_matches: &'a SourceMatches,
+    host: &'a str,
+}
+
+impl CollectedFacts {
+    /// Collects the facts about a query that was answered as `trace` describes.
+    pub(crate) async fn collect(
+        handles: &ConsoleHandles,
+        host: String,
+        trace_request: &TraceRequest,
+        trace: &QueryTrace,
+    ) -> Self {
+        let layout = Arc::clone(&handles.active_config.load());
+        let block = trace.block.as_ref().and_then(|block| layout.block(block));
+        let mut rows = attributed(handles, trace, block, &host).await;
+        let decider = trace.local.decider;
+        let answering = rows.iter().find(|entry| Some(entry.row.layer) == decider);
+        let name = answering.map_or(&trace.effective_name, |entry| &entry.name);
+        let source_matches = SourceMatches::search(name, &layout, &rows).await;
+        for entry in &mut rows {
+            source_matches.complete_owner(&entry.row, &mut entry.owner);
+        }
+        let collector = FactCollector {
+            handles,
+            layout: &layout,
+            block,
+            trace_request,
+            trace,
+            rows: &rows,
+            source_matches: &source_matches,
+            host: &host,
+        };
+        let mut facts = collector.facts();
+        if let Some(zone) = block.and_then(|block| zones::answering(block, trace)) {
+            collector.adjust_for_zone(zone, &mut facts);
+        }
+        if let Some(block) = block {
+            kubernetes::add_facts(&layout, block, trace, &mut facts);
+        }
+        let (_, stats) = handles.builder.counts().await;
+        if facts.known == LocalData::Nothing
+            && trace.block.is_some()
+            && let Some(listing) = handles.builder.list_rows().await
+        {
+            collector
+                .add_history_and_similar_names(listing, &mut facts)
+                .await;
+        }
+        if let [owner] = &facts.owners[..] {
+            let of_owner = rows.iter().find(|entry| entry.owner == *owner);
+            facts.lingers = match of_owner.map(|entry| &entry.row.source) {
+                Some(RecordSource::Container { id, .. } | RecordSource::Service { id, .. }) => {
+                    layout.lingers(id).await
+                }
+                _ => None,
+            };
+        }
+        Self {
+            facts,
+            unpublished_reason: collector.unpublished_reason(),
+            is_incomplete: source_matches.is_incomplete,
+            rows,
+            stats,
+            layout,
+        }
+    }
+
+    /// Returns a note that the explanation may be incomplete, if a source did not reply in time.
+    pub(crate) fn incomplete_note(&self) -> Option<SecondaryCause> {
+        self.is_incomplete.then(|| SecondaryCause {
+            cause: "missing".to_owned(),
+            text: "Docker has not answered in time, so stopped containers may be missing."
+                .to_owned(),
+            remedy: None,
+        })
+    }
+}
+
+impl FactCollector<'_> {
+    /// Derives the facts that follow from the trace and the table's rows.
+    fn facts(&self) -> QueryFacts {
+        let trace = self.trace;
+        let config_ref = |name: &str| ConfigRef {
+            name: name.to_owned(),
+            written: self.block.and_then(|block| block.directive_location(name)),
+        };
+        let known = self.known();
+        let preview = trace.preview.as_ref();
+        let stanza = preview.map(|it| it.stanza).or(trace.stanza).unwrap_or(0);
+        let upstreams = preview.into_iter().flat_map(|preview| &preview.upstreams);
+        QueryFacts {
+            name: display_name(&self.trace_request.qname),
+            rtype: self.trace_request.qtype.to_string(),
+            client: self.trace_request.client.to_string(),
+            block: trace.zone.as_ref().map(|zone| ConfigRef {
+                name: display_name(zone),
+                written: self.block.map(|block| block.written.clone()),
+            }),
+            decider: (!trace.plugin.is_empty()).then(|| config_ref(trace.plugin)),
+            further_deciders: self
+                .further_deciders()
+                .into_iter()
+                .map(config_ref)
+                .collect(),
+            lacks_forward: self
+                .block
+                .is_some_and(|block| block.stanza_location(0).is_none()),
+            result: self.client_result(),
+            aliases: match known {
+                LocalData::Nothing => Vec::new(),
+                _ => trace.local.aliases.iter().map(display_name).collect(),
+            },
+            owners: match known {
+                LocalData::Nothing => Vec::new(),
+                _ => self.owners(),
+            },
+            shadowed: self.shadowed().filter(|_| known == LocalData::Records),
+            wildcard: self.wildcard(),
+            near_misses: match known {
+                LocalData::Nothing => self.near_misses(),
+                _ => Vec::new(),
+            },
+            unread: self.source_matches.unread_hints(self.block),
+            known,
+            is_refused: trace.is_client_refused,
+            forward_failure: preview.and_then(|_| trace.error.clone()),
+            hidden_types: self
+                .block
+                .and_then(|it| split::hidden_types(self.layout, it, trace)),
+            bypassed: split::bypassed(&self.handles.server, self.trace_request, trace),
+            is_special: trace.is_special,
+            cached: trace.cached.as_ref().map(|entry| CacheEntryFacts {
+                remaining: entry.remaining,
+                is_failure: entry.is_failure,
+            }),
+            upstreams: upstreams
+                .map(|upstream| UpstreamFacts {
+                    address: upstream.address.clone(),
+                    failure: failure(upstream),
+                })
+                .collect(),
+            forward: self.block.and_then(|block| block.stanza_location(stanza)),
+            ..QueryFacts::default()
+        }
+    }
+
+    /// Returns the directives, other than the deciding one, that also lack `fallthrough` for the
+    /// name.
+    fn further_deciders(&self) -> Vec<&'static str> {
+        let covers = |zones: &[Name]| {
+            zones
+                .iter()
+                .any(|zone| self.trace.effective_name.is_within(zone))
+        };
+        let mut plugins = Vec::new();
+        for layer in self.block.iter().flat_map(|block| &block.layers) {
+            let passes = matches!(&layer.fallthrough, Fallthrough::Within(zones) if covers(zones))
+                || layer.is_hosts && self.trace.effective_type == Rtype::PTR
+                || matches!(
+                    self.layout.inspector(layer.layer),
+                    Some(SourceInspector::Pools(_))
+                );
+            let is_listed = layer.plugin == self.trace.plugin || plugins.contains(&layer.plugin);
+            if covers(&layer.zones) && !passes && !is_listed {
+                plugins.push(layer.plugin);
+            }
+        }
+        plugins
+    }
+
+    /// Adjusts the facts when a zone answers. The zone has merged the rows of all layers, so only
+    /// its answer shows which rows are served.
+    fn adjust_for_zone(&self, zone: ZoneFacts, facts: &mut QueryFacts) {
+        let answers = self.trace.answers();
+        let rows = self.rows.iter().filter(|entry| {
+            self.block
+                .is_some_and(|block| block.has_layer(entry.row.layer))
+                && entry.row.hidden.is_none()
+                && self.matches_qtype(&entry.row)
+        });
+        let is_translated = self.trace.effective_type != self.trace_request.qtype;
+        let is_answered = |entry: &&AttributedRow| {
+            let (_, value) = type_and_value(&entry.row.rdata);
+            let mut own = answers.iter().filter(|it| it.owner == answers[0].owner);
+            entry.reason.is_none()
+                && own.any(|it| {
+                    is_translated || it.value.trim_end_matches('.') == value.trim_end_matches('.')
+                })
+        };
+        let served: Vec<&AttributedRow> = rows.clone().filter(is_answered).collect();
+        let mut hidden = rows.filter(|entry| entry.reason.is_some());
+        let aliases = answers.iter().filter(|record| record.rtype == Rtype::CNAME);
+        facts.aliases = aliases
+            .map(|it| it.value.trim_end_matches('.').to_owned())
+            .collect();
+        facts.zone = Some(zone);
+        if answers.is_empty() {
+            let zone = self
+                .block
+                .and_then(|it| it.zones.enclosing(&self.trace.effective_name));
+            facts.deeper_name =
+                zone.and_then(|it| zones::deeper_name(&it, &self.trace.effective_name));
+        }
+        let Some(first) = served.first() else {
+            let hidden = hidden.find(|entry| entry.reason != Some(EARLIER_STAGE));
+            facts.hidden_by_zone = hidden.map(|entry| entry.owner.clone());
+            return;
+        };
+        facts.known = LocalData::Records;
+        facts.near_misses.clear();
+        for entry in &served {
+            if !facts.owners.contains(&entry.owner) {
+                facts.owners.push(entry.owner.clone());
+            }
+        }
+        let before = self.layout.plugin(first.row.layer).to_owned();
+        facts.shadowed = hidden.next().map(|entry| (entry.owner.clone(), before));
+        facts.wildcard =
+            (first.name != self.trace.effective_name).then(|| display_name(&first.name));
+    }
+
+    /// Returns the result that the client receives.
+    fn client_result(&self) -> ClientResult {
+        let qtype = self.trace_request.qtype;
+        match &self.trace.result {
+            TraceResult::NoResponse => ClientResult::NoResponse,
+            TraceResult::Upstreams => ClientResult::Upstreams,
+            TraceResult::Response(message) => {
+                let records = self.trace.answers().into_iter();
+                let asked = records.filter(|it| it.rtype == qtype || qtype == Rtype::ANY);
+                ClientResult::Response {
+                    code: message.rcode().to_string(),
+                    values: asked
+                        .map(|record| record.value.trim_end_matches('.').to_owned())
+                        .collect(),
+                }
+            }
+        }
+    }
+
+    /// Classifies the local data that this server has for the name.
+    fn known(&self) -> LocalData {
+        let local = &self.trace.local;
+        // The layers did not answer if an earlier stage did, or if they passed the query to a later
+        // one.
+        let mut layers = local.layers.iter();
+        let deciding = layers.find(|layer| layer.plugin == self.trace.plugin);
+        let inspector = deciding.and_then(|layer| self.layout.inspector(layer.layer));
+        // `k8s_gateway` has both a layer and zones. Within its zones, the zone answers.
+        let is_in_zone = matches!(inspector, Some(SourceInspector::Kubernetes(_)))
+            && self
+                .block
+                .and_then(|block| zones::answering(block, self.trace))
+                .is_some();
+        match local.end.filter(|_| deciding.is_some() && !is_in_zone) {
+            None => LocalData::Nothing,
+            Some(LocalTraceResult::Loop) => LocalData::Loop,
+            Some(LocalTraceResult::Answer | LocalTraceResult::External) => LocalData::Records,
+            Some(LocalTraceResult::NoData) => {
+                let rows = self
+                    .served()
+                    .map(|entry| type_and_value(&entry.row.rdata).0.to_owned());
+                let mut types: Vec<String> = rows.collect();
+                types.sort_unstable();
+                types.dedup();
+                LocalData::OtherTypes(types)
+            }
+        }
+    }
+
+    /// Returns the served rows of the answering layer.
+    fn served(&self) -> impl Iterator<Item = &AttributedRow> {
+        let decider = self.trace.local.decider;
+        let rows = self.rows.iter();
+        rows.filter(move |entry| Some(entry.row.layer) == decider && entry.row.hidden.is_none())
+    }
+
+    /// Returns whether a row has the queried type or is a CNAME.
+    fn matches_qtype(&self, row: &RowExplanation) -> bool {
+        let (rtype, _) = type_and_value(&row.rdata);
+        let qtype = self.trace.effective_type;
+        rtype == "CNAME" || qtype == Rtype::ANY || rtype == qtype.to_string()
+    }
+
+    /// Returns the distinct owners of the records in the answer.
+    fn owners(&self) -> Vec<RecordOwner> {
+        let mut owners: Vec<RecordOwner> = Vec::new();
+        for entry in self.served().filter(|entry| self.matches_qtype(&entry.row)) {
+            if !owners.contains(&entry.owner) {
+                owners.push(entry.owner.clone());
+            }
+        }
+        owners
+    }
+
+    /// Returns the owner of a differing record that the answer shadows, and the directive that
+    /// takes precedence.
+    fn shadowed(&self) -> Option<(RecordOwner, String)> {
+        let answered: Vec<_> = self.served().map(|entry| &entry.row.rdata).collect();
+        let decider = self.trace.local.decider?;
+        let block = self.block?;
+        let is_shadowed = |entry: &&AttributedRow| {
+            let RowExplanation { layer, rdata, .. } = &entry.row;
+            *layer != decider
+                && block.has_layer(*layer)
+                && self.matches_qtype(&entry.row)
+                && !answered.contains(&rdata)
+        };
+        let covered = self.rows.iter().find(is_shadowed)?;
+        Some((
+            covered.owner.clone(),
+            self.layout.plugin(decider).to_owned(),
+        ))
+    }
+
+    /// Returns the wildcard that answers for the name, if any.
+    fn wildcard(&self) -> Option<String> {
+        let first = self.served().next()?;
+        let is_other = first.name != self.trace.effective_name && first.name.is_wildcard();
+        is_other.then(|| display_name(&first.name))
+    }
+
+    /// Returns the containers, file lines and rows that nearly provide the name, each with the
+    /// reason why it does not.
+    fn near_misses(&self) -> Vec<NearMiss> {
+        let mut suspects = Vec::new();
+        for (layer, container_match) in &self.source_matches.containers {
+            if let Some(why) = self.near_miss_reason(*layer, container_match) {
+                let owner = self.owner_of(container_match);
+                suspects.push(NearMiss { owner, why });
+            }
+        }
+        let is_mine = |layer: LayerId| self.block.is_some_and(|block| block.has_layer(layer));
+        for (layer, line) in &self.source_matches.lines {
+            if let Some(error) = line.error.clone().filter(|_| is_mine(*layer)) {
+                suspects.push(NearMiss {
+                    owner: self.source_matches.line_owner(*layer, line, self.host),
+                    why: NearMissReason::BadLine { error },
+                });
+            }
+        }
+        for entry in self.rows.iter().filter(|entry| !is_mine(entry.row.layer)) {
+            // Containers and services on this host were already handled above.
+            let is_local_container = entry.owner.here
+                && matches!(
+                    entry.row.source,
+                    RecordSource::Container { .. } | RecordSource::Service { .. }
+                );
+            if !is_local_container
+                && !suspects.iter().any(|it| it.owner == entry.owner)
+                && let Some(why) = self.other_block(entry.row.layer)
+            {
+                let owner = entry.owner.clone();
+                suspects.push(NearMiss { owner, why });
+            }
+        }
+        suspects.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
+        suspects
+    }
+
+    /// Returns the near-miss reason for a layer that belongs to another server block, or `None` if
+    /// the split is deliberate.
+    fn other_block(&self, layer: LayerId) -> Option<NearMissReason> {
+        let other = self
+            .layout
+            .blocks
+            .iter()
+            .find(|block| block.has_layer(layer))?;
+        let config_ref = ConfigRef {
+            name: display_name(&other.zone),
+            written: Some(other.written.clone()),
+        };
+        // A block for a longer zone is the way to exempt a name from a wildcard.
+        let asked = &self.trace.effective_name;
+        let is_exempt = self.block.is_some()
+            && other.encloses(asked)
+            && !self
+                .rows
+                .iter()
+                .any(|entry| other.has_layer(entry.row.layer) && entry.name == *asked);
+        (!is_exempt).then_some(NearMissReason::OtherBlock(config_ref))
+    }
+
+    /// Returns the owner description of a matching container or service.
+    fn owner_of(&self, container_match: &ContainerMatch) -> RecordOwner {
+        let (id, name) = (
+            Arc::clone(&container_match.id),
+            container_match.container.as_str(),
+        );
+        owner(
+            &container_match.kind.source("".into(), id, name.into()),
+            self.host,
+        )
+    }
+
+    /// Returns the reason to report if no publisher is requested to publish the name.
+    fn unpublished_reason(&self) -> PublishState {
+        let mislabeled = self
+            .source_matches
+            .containers
+            .iter()
+            .find_map(|(_, container_match)| {
+                let why = container_match.unpublished.clone()?;
+                let owner = self.owner_of(container_match).phrase();
+                Some(PublishState::Mislabeled { owner, why })
+            });
+        match mislabeled {
+            Some(state) => state,
+            None if kubernetes::replaces_docker(self.layout) => PublishState::Unannotated,
+            None => PublishState::Unwanted,
+        }
+    }
+
+    /// Returns the reason why a matching container in `layer` does not provide the name, or `None`
+    /// if there is nothing to report.
+    fn near_miss_reason(
+        &self,
+        layer: LayerId,
+        container_match: &ContainerMatch,
+    ) -> Option<NearMissReason> {
+        let is_mine = self.block.is_some_and(|block| block.has_layer(layer));
+        let docker = || {
+            self.block
+                .and_then(|block| block.directive_location(self.layout.plugin(layer)))
+        };
+        Some(match &container_match.reason {
+            MatchReason::Served(_) if !is_mine => self.other_block(layer)?,
+            _ if !is_mine => return None,
+            MatchReason::Served(_)
+            | MatchReason::VariablesNotRead
+            | MatchReason::ServicesNotRead => return None,
+            MatchReason::Stopped => NearMissReason::Stopped,
+            MatchReason::Unhealthy => NearMissReason::Unhealthy,
+            MatchReason::NoAddress => NearMissReason::NoAddress,
+            MatchReason::RuleNotRead => NearMissReason::RuleNotRead { written: docker()? },
+            MatchReason::NotSelected(labels) => NearMissReason::NotSelected {
+                written: docker()?,
+                labels: labels.clone(),
+            },
+            MatchReason::NotAllowed { why, remedy } => NearMissReason::LeftOut {
+                cause: "not_allowed",
+                why: why.clone(),
+                remedy,
+            },
+            MatchReason::BadName(text) => NearMissReason::BadName { text: text.clone() },
+            MatchReason::WrongLabel(label, _) if label == "VIRTUAL_HOST" => {
+                NearMissReason::LeftOut {
+                    cause: "wrong_label",
+                    why: "its VIRTUAL_HOST is a label".to_owned(),
+                    remedy: "Make VIRTUAL_HOST an environment variable, which names_of nginx-proxy \
+                         reads.",
+                }
+            }
+            MatchReason::WrongLabel(label, right)
+                if label.starts_with("external-dns.io/hostname") =>
+            {
+                NearMissReason::OnlyPublished {
+                    right: right.clone(),
+                }
+            }
+            MatchReason::WrongLabel(label, right) => NearMissReason::WrongLabel {
+                label: label.clone(),
+                right: right.clone(),
+            },
+        })
+    }
+
+    /// Adds the previous owner of the name and similar existing names to the facts.
+    async fn add_history_and_similar_names(&self, listing: RowListing, facts: &mut QueryFacts) {
+        let name = self.trace.effective_name.clone();
+        facts.former_owner = self
+            .handles
+            .builder
+            .change_log()
+            .last_removal(&name)
+            .map(|entry| {
+                let source = &entry.change.source;
+                FormerOwner {
+                    owner: owner(source, self.host),
+                    ago: elapsed_since(entry.time),
+                    is_member_away: is_member_unreachable(self.handles, source),
+                }
+            });
+        let similar = tokio::task::spawn_blocking(move || similar_names(&name, &listing));
+        if let Ok((close, has_siblings)) = similar.await {
+            facts.similar = close;
+            let away = self
+                .block
+                .and_then(|block| self.layout.docker_unreachable_since(block));
+            facts.docker_away = away.filter(|_| has_siblings).map(elapsed_since);
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Collects the facts about Kubernetes objects that are skipped or have lost their addresses.
+
+use portolan_kubernetes::K8sGateway;
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::OmissionReason;
+use portolan_proto::Rcode;
+use portolan_server::QueryTrace;
+
+use super::ClientResult;
+use super::LocalData;
+use super::NearMiss;
+use super::NearMissReason;
+use super::QueryFacts;
+use crate::active::ConfigLayout;
+use crate::active::block::ActiveBlock;
+use crate::records::owner::owner;
+use crate::sources::kubernetes::errors_of;
+use crate::sources::kubernetes::handles;
+
+/// Adds facts about the Kubernetes objects that match the queried name but produce no record for
+/// it.
+pub(super) fn add_facts(
+    layout: &ConfigLayout,
+    block: &ActiveBlock,
+    trace: &QueryTrace,
+    facts: &mut QueryFacts,
+) {
+    let (name, mut published) = (&trace.effective_name, Vec::new());
+    for source in &layout.sources {
+        let Some(handle) = source.inspector.kubernetes() else {
+            continue;
+        };
+        let config = handle.config();
+        if !config.covers(name) || !config.publish_only && !block.has_layer(source.layer) {
+            continue;
+        }
+        if !config.publish_only {
+            add_held(handle, facts);
+            facts.unread.extend(describe_scope(config));
+            facts.awaits_kubernetes |=
+                handle.awaits(&name.into()) && trace.rcode() == Some(Rcode::SERVFAIL);
+            facts.kubernetes = facts.kubernetes.take().or_else(|| errors_of(handle).next());
+        }
+        for (source, omission) in handle.omissions_for(name) {
+            let (cause, remedy) = (omission.reason.label(), omission.remedy);
+            let (list, why) = match omission.reason {
+                OmissionReason::OnlyPublished if facts.known != LocalData::Nothing => continue,
+                OmissionReason::OnlyPublished => (&mut published, omission.why.into_owned()),
+                _ if config.publish_only => (
+                    &mut published,
+                    format!("it is not published: {}", omission.why),
+                ),
+                _ => (&mut facts.near_misses, omission.why.into_owned()),
+            };
+            list.push(NearMiss {
+                owner: owner(&source, ""),
+                why: NearMissReason::LeftOut { cause, why, remedy },
+            });
+        }
+    }
+    facts.near_misses.append(&mut published);
+}
+
+/// Returns whether the configuration has Kubernetes sources and no Docker source.
+pub(super) fn replaces_docker(layout: &ConfigLayout) -> bool {
+    !layout.has_docker() && handles(layout).next().is_some()
+}
+
+/// Records which owners of the answer have lost their addresses, so that the answer is only held
+/// temporarily.
+fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
+    let mut values = facts.aliases.clone();
+    if let ClientResult::Response {
+        values: answered, ..
+    } = &facts.result
+    {
+        values.extend_from_slice(answered);
+    }
+    for (source, left) in handle.address_holds(&values) {
+        let owner = owner(&source, "");
+        if facts.owners.contains(&owner) && facts.held.iter().all(|(it, _)| *it != owner) {
+            facts.held.push((owner, left));
+        }
+    }
+}
+
+/// Describes the `resources` and `namespaces` limits of a directive, or returns `None` if it has
+/// none.
+fn describe_scope(config: &K8sGateway) -> Option<String> {
+    let mut limits = Vec::new();
+    if let Some(kinds) = &config.resources {
+        let kinds: Vec<_> = kinds.iter().map(|it| it.name()).collect();
+        limits.push(format!("\"resources {}\"", kinds.join(" ")));
+    }
+    if !config.namespaces.is_empty() {
+        limits.push(format!("\"namespaces {}\"", config.namespaces.join(" ")));
+    }
+    (!limits.is_empty()).then(|| format!("k8s_gateway lists only {}.", limits.join(" in ")))
+}

@@ -1,0 +1,222 @@
+//! Searches Docker engines and files on demand for entries that mention a name.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_docker::ContainerMatch;
+use portolan_docker::MatchReason;
+use portolan_files::Hosts;
+use portolan_files::hosts::HostsLineMatch;
+use portolan_files::hosts::lines_with;
+use portolan_files::traefik::router_with;
+use portolan_proto::Name;
+use portolan_table::LayerId;
+use portolan_table::RecordSource;
+use portolan_table::RowExplanation;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::rows::AttributedRow;
+use crate::active::ConfigLayout;
+use crate::active::block::ActiveBlock;
+use crate::active::inspector::SourceInspector;
+use crate::api::RecordOwner;
+
+/// The containers, hosts file lines and Traefik routers that mention a name.
+#[derive(Default)]
+pub(crate) struct SourceMatches {
+    /// The containers that have or nearly have the name, each with the layer of its source.
+    pub(crate) containers: Vec<(LayerId, ContainerMatch)>,
+    /// The hosts file lines that have or nearly have the name, each with the layer of its source.
+    pub(crate) lines: Vec<(LayerId, HostsLineMatch)>,
+    /// Whether a source failed to reply within `REPLY_TIMEOUT`.
+    pub(crate) is_incomplete: bool,
+    /// The Traefik routers that match the name, each with the path of its file.
+    routers: Vec<(Arc<str>, String)>,
+    /// The source of each layer, used to map a matching file to its directive.
+    inspectors: Vec<(LayerId, SourceInspector)>,
+}
+
+/// The reply of one source to a search for a name.
+enum SourceReply {
+    /// The matching containers of an engine, or `None` if the engine is unreachable.
+    Containers(LayerId, Option<Vec<ContainerMatch>>),
+    /// The matching lines of hosts files.
+    Lines(LayerId, Vec<HostsLineMatch>),
+    /// The path of a Traefik file and its matching router, if any.
+    Router(Arc<str>, Option<String>),
+}
+
+/// The time to wait for all engines and files to reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl SourceMatches {
+    /// Searches all sources concurrently. Only those Traefik files are read that provide a row for
+    /// the name.
+    pub(crate) async fn search(name: &Name, layout: &ConfigLayout, held: &[AttributedRow]) -> Self {
+        let mut searches = JoinSet::new();
+        for source in &layout.sources {
+            let layer = source.layer;
+            match &source.inspector {
+                SourceInspector::Engines(engines) => {
+                    for engine in engines {
+                        let (explainer, name) = (engine.explainer.clone(), name.clone());
+                        let reply = async move { explainer.find_matches(&name).await };
+                        searches.spawn(async move { SourceReply::Containers(layer, reply.await) });
+                    }
+                }
+                SourceInspector::Hosts(config) => {
+                    let (config, name) = (Arc::clone(config), name.clone());
+                    searches.spawn_blocking(move || {
+                        SourceReply::Lines(layer, lines_with(&config, &name))
+                    });
+                }
+                SourceInspector::Traefik(config, _) => {
+                    let files = held.iter().filter_map(|held| match &held.row.source {
+                        RecordSource::TraefikFile(path) if source.owns_layer(held.row.layer) => {
+                            Some(path)
+                        }
+                        _ => None,
+                    });
+                    for path in files {
+                        let (config, name) = (Arc::clone(config), name.clone());
+                        let path = Arc::clone(path);
+                        searches.spawn_blocking(move || {
+                            let router = router_with(&config, &path, &name);
+                            SourceReply::Router(path, router)
+                        });
+                    }
+                }
+                SourceInspector::None
+                | SourceInspector::Pools(_)
+                | SourceInspector::Kubernetes(_) => {}
+            }
+        }
+        let inspectors = layout.sources.iter();
+        let mut matches = Self {
+            inspectors: inspectors
+                .map(|source| (source.layer, source.inspector.clone()))
+                .collect(),
+            ..Self::default()
+        };
+        let all = async {
+            while let Some(reply) = searches.join_next().await {
+                match reply {
+                    Ok(SourceReply::Containers(layer, Some(containers))) => {
+                        let containers = containers.into_iter().map(|it| (layer, it));
+                        matches.containers.extend(containers);
+                    }
+                    Ok(SourceReply::Lines(layer, lines)) => {
+                        let lines = lines.into_iter().map(|it| (layer, it));
+                        matches.lines.extend(lines);
+                    }
+                    Ok(SourceReply::Router(path, router)) => {
+                        matches.routers.extend(router.map(|router| (path, router)));
+                    }
+                    // An unreachable engine is reported separately.
+                    Ok(SourceReply::Containers(_, None)) | Err(_) => {}
+                }
+            }
+        };
+        let is_late = timeout(REPLY_TIMEOUT, all).await.is_err();
+        matches.is_incomplete = is_late;
+        matches
+    }
+
+    /// Adds the details to `owner` that only the container or file knows: the label, the line or
+    /// the router.
+    pub(crate) fn complete_owner(&self, row: &RowExplanation, owner: &mut RecordOwner) {
+        match &row.source {
+            RecordSource::Container { id, .. } | RecordSource::Service { id, .. } => {
+                let mut containers = self.containers.iter();
+                let found = containers.find(|(_, container_match)| container_match.id == *id);
+                if let Some(MatchReason::Served(label)) =
+                    found.map(|(_, container_match)| &container_match.reason)
+                {
+                    owner.label.clone_from(label);
+                }
+            }
+            RecordSource::HostsFile(path) => {
+                let is_match = |line: &HostsLineMatch| {
+                    line.file.as_deref() == Some(path) && line.error.is_none()
+                };
+                let line = self.lines.iter().find(|(_, line)| is_match(line));
+                owner.line = line.map(|(_, line)| line.number);
+            }
+            RecordSource::Inline => {
+                // Several directives may have lines with the name.
+                let is_match = |(layer, line): &&(LayerId, HostsLineMatch)| {
+                    *layer == row.layer && line.file.is_none() && line.error.is_none()
+                };
+                if let Some((layer, line)) = self.lines.iter().find(is_match) {
+                    self.locate_inline_entry(*layer, line, owner);
+                }
+            }
+            RecordSource::TraefikFile(path) => {
+                let router = self.routers.iter().find(|(file, _)| file == path);
+                owner.router = router.map(|(_, router)| router.clone());
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns hints about names that the block's engines may have but are not configured to read.
+    pub(crate) fn unread_hints(&self, block: Option<&ActiveBlock>) -> Vec<String> {
+        let hint = |(layer, container_match): &(LayerId, ContainerMatch)| {
+            let text = match container_match.reason {
+                MatchReason::VariablesNotRead => {
+                    "nginx-proxy runs here. VIRTUAL_HOST is read only with \
+                     \"names_of nginx-proxy\" in docker-cluster."
+                }
+                MatchReason::ServicesNotRead => {
+                    "Swarm tasks run here. Labels of services are read only on a manager, with \
+                     \"swarm\" in docker-cluster."
+                }
+                _ => return None,
+            };
+            block?.has_layer(*layer).then(|| text.to_owned())
+        };
+        self.containers.iter().filter_map(hint).collect()
+    }
+
+    /// Returns the owner description of a hosts line in `layer`.
+    pub(crate) fn line_owner(
+        &self,
+        layer: LayerId,
+        line: &HostsLineMatch,
+        host: &str,
+    ) -> RecordOwner {
+        let mut owner = RecordOwner {
+            kind: "hosts".to_owned(),
+            file: line.file.clone(),
+            line: Some(line.number),
+            host: host.to_owned(),
+            here: true,
+            ..RecordOwner::default()
+        };
+        if line.file.is_none() {
+            self.locate_inline_entry(layer, line, &mut owner);
+        }
+        owner
+    }
+
+    /// Sets `owner` to the file and line of a hosts entry that is written in the configuration.
+    fn locate_inline_entry(&self, layer: LayerId, line: &HostsLineMatch, owner: &mut RecordOwner) {
+        let config = self
+            .inspectors
+            .iter()
+            .find_map(|(it, inspectors)| match inspectors {
+                SourceInspector::Hosts(config) if *it == layer => Some(config),
+                _ => None,
+            });
+        let inline = |config: &Arc<Hosts>| {
+            let line = config.inline.get(line.number.checked_sub(1)?)?;
+            Some((line.position.file.to_string(), line.position.line as usize))
+        };
+        if let Some((file, line)) = config.and_then(inline) {
+            owner.kind = "config".to_owned();
+            owner.file = Some(file);
+            owner.line = Some(line);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Looks up the table's rows for a query, with their owners.
+
+use portolan_proto::Name;
+use portolan_server::QueryTrace;
+use portolan_table::RowExplanation;
+
+use crate::ConsoleHandles;
+use crate::active::block::ActiveBlock;
+use crate::api::RecordOwner;
+use crate::records::hidden::RowsOfName;
+use crate::records::owner::owner;
+
+/// A row of the record table, with its owner and the reason why it is not served.
+#[derive(Clone, Debug)]
+pub(crate) struct AttributedRow {
+    /// The domain name of the row, which may be a wildcard.
+    pub(crate) name: Name,
+    pub(crate) row: RowExplanation,
+    /// The container, file or other source that provides the row.
+    pub(crate) owner: RecordOwner,
+    /// The reason why the block does not answer with the row, or `None` if it does.
+    pub(crate) reason: Option<&'static str>,
+}
+
+/// Returns the table's rows for the queried name, and those of the wildcard that answers for it.
+pub(crate) async fn attributed(
+    handles: &ConsoleHandles,
+    trace: &QueryTrace,
+    block: Option<&ActiveBlock>,
+    host: &str,
+) -> Vec<AttributedRow> {
+    let all = async |name: &Name| -> Vec<AttributedRow> {
+        let rows = handles.builder.explain(name.clone()).await;
+        let rows = rows.unwrap_or_default();
+        let of_name = RowsOfName {
+            snapshot: &handles.server.table().load_full(),
+            owner: name,
+            all: &rows,
+        };
+        rows.iter()
+            .map(|row| AttributedRow {
+                name: name.clone(),
+                owner: owner(&row.source, host),
+                reason: block
+                    .and_then(|block| of_name.for_query(block, &trace.effective_name, row)),
+                row: row.clone(),
+            })
+            .collect()
+    };
+    let mut rows = all(&trace.effective_name).await;
+    let decider = trace.local.decider;
+    let has_own = rows.iter().any(|held| Some(held.row.layer) == decider);
+    if trace.local.end.is_none() || has_own {
+        return rows;
+    }
+    let mut above = trace.effective_name.parent();
+    while let Some(name) = above {
+        if let Some(wildcard) = name.wildcard_child() {
+            let found = all(&wildcard).await;
+            if found.iter().any(|held| Some(held.row.layer) == decider) {
+                rows.extend(found);
+                return rows;
+            }
+        }
+        above = name.parent();
+    }
+    rows
+}

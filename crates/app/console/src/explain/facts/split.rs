@@ -1,0 +1,94 @@
+//! Gathers the facts about names that exist both locally and in public DNS.
+
+use std::collections::BTreeSet;
+
+use portolan_proto::Name;
+use portolan_proto::Rcode;
+use portolan_proto::Rtype;
+use portolan_server::AnswerRecord;
+use portolan_server::Fallthrough;
+use portolan_server::QueryTrace;
+use portolan_server::Server;
+use portolan_server::TraceRequest;
+use portolan_table::MAX_CHAIN;
+
+use super::BypassedLocalName;
+use super::HiddenTypes;
+use crate::active::ConfigLayout;
+use crate::active::block::ActiveBlock;
+use crate::active::inspector::SourceInspector;
+use crate::text::display_name;
+
+/// Returns what keeps other types of a local name from being forwarded, if anything does.
+pub(crate) fn hidden_types(
+    layout: &ConfigLayout,
+    block: &ActiveBlock,
+    trace: &QueryTrace,
+) -> Option<HiddenTypes> {
+    let mut layers = block.layers.iter();
+    let layer = layers.find(|it| Some(it.layer) == trace.local.decider)?;
+    let is_forwarded_elsewhere = block.resolver.is_some() && trace.stanza.is_none();
+    // Every type follows an alias, and a zone has records of all types itself.
+    if layer.plugin != trace.plugin
+        || is_forwarded_elsewhere
+        || !trace.local.aliases.is_empty()
+        || block.zones.enclosing(&trace.effective_name).is_some()
+    {
+        return None;
+    }
+    let is_docker = matches!(
+        layout.inspector(layer.layer),
+        Some(SourceInspector::Engines(_))
+    );
+    if !layer.is_hosts && !is_docker {
+        return Some(HiddenTypes {
+            missing: Vec::new(),
+        });
+    }
+    let falls_through = matches!(&layer.fallthrough, Fallthrough::Within(zones)
+        if zones.iter().any(|zone| trace.effective_name.is_within(zone)));
+    let missing = [
+        (!falls_through).then_some("fallthrough"),
+        (!layer.fallthrough_unsupported).then_some("fallthrough_unsupported"),
+    ];
+    let missing: Vec<_> = missing.into_iter().flatten().collect();
+    (!missing.is_empty()).then_some(HiddenTypes { missing })
+}
+
+/// Returns the first name in the CNAME chain of a forwarded answer for which this server has other
+/// records than the upstream.
+pub(crate) fn bypassed(
+    server: &Server,
+    trace_request: &TraceRequest,
+    trace: &QueryTrace,
+) -> Option<BypassedLocalName> {
+    if !is_forwarded(trace) || trace_request.qtype == Rtype::CNAME {
+        return None;
+    }
+    let answers = trace.answers();
+    let values = |records: &[AnswerRecord]| -> BTreeSet<String> {
+        let asked = records.iter().filter(|it| it.rtype == trace_request.qtype);
+        asked
+            .map(|it| it.value.trim_end_matches('.').to_owned())
+            .collect()
+    };
+    let aliases = answers.iter().filter(|it| it.rtype == Rtype::CNAME);
+    aliases.take(MAX_CHAIN).find_map(|alias| {
+        let target = TraceRequest {
+            qname: alias.value.parse::<Name>().ok()?,
+            ..trace_request.clone()
+        };
+        let local = server.trace(&target, Some(trace.listener))?;
+        let is_local = !is_forwarded(&local) && !local.is_special;
+        let local_values = values(&local.answers());
+        let differs = local.rcode() == Some(Rcode::NOERROR) && local_values != values(&answers);
+        (is_local && differs).then(|| BypassedLocalName {
+            name: display_name(&target.qname),
+            values: local_values.into_iter().collect(),
+        })
+    })
+}
+
+fn is_forwarded(trace: &QueryTrace) -> bool {
+    trace.cached.is_some() || trace.preview.is_some()
+}

@@ -1,0 +1,326 @@
+//! Summarizes what each directive of the server block does with a query.
+
+use portolan_authority::active_zones::has_zones;
+use portolan_forward::UpstreamStatus;
+use portolan_proto::Rtype;
+use portolan_server::QueryTrace;
+use portolan_server::StepOutcome;
+use portolan_table::LayerId;
+use portolan_table::RecordSource;
+
+use super::facts::collect::CollectedFacts;
+use super::facts::rows::AttributedRow;
+use crate::active::block::ActiveBlock;
+use crate::api::ExplanationStep;
+use crate::api::RecordItem;
+use crate::records::api_row;
+use crate::records::hidden::EARLIER_STAGE;
+use crate::records::type_and_value;
+use crate::status::upstreams::describe_state;
+
+/// The result code of an explanation step and its description.
+type StepSummary = (&'static str, String);
+
+/// The kind of a directive, which selects the part of the trace that describes its step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StepKind {
+    Layers,
+    Zones,
+    Signing,
+    Cache,
+    Forward,
+    Dns64,
+    Last,
+    /// A query filter or stage with a note in the trace, or a directive that is not a step.
+    Other,
+}
+
+/// Returns a step for each directive of the block that handles the query, in execution order.
+pub(crate) fn steps(collected: &CollectedFacts, trace: &QueryTrace) -> Vec<ExplanationStep> {
+    let block = trace.block.as_ref();
+    let Some(block) = block.and_then(|block| collected.layout.block(block)) else {
+        return Vec::new();
+    };
+    let mut steps = Vec::new();
+    if collected.layout.blocks.len() > 1
+        && let Some(asked) = &collected.facts.block
+    {
+        steps.push(ExplanationStep {
+            step: "block".to_owned(),
+            result: "passes".to_owned(),
+            text: asked.name.clone(),
+            written: asked.written.clone(),
+            rows: Vec::new(),
+        });
+    }
+    let mut stanza = 0;
+    // Directives after the deciding one are not reached.
+    let mut is_over = false;
+    // All layers are searched before one of them decides about an unknown name.
+    let mut is_answered = false;
+    for (name, written) in &block.stages {
+        let is_repeated = steps.last().is_some_and(|step| step.step == *name);
+        let kind = StepKind::classify(block, name);
+        let summary = match kind {
+            StepKind::Layers if !is_repeated => {
+                let (result, text) = local_summary(collected, trace, block, name, is_answered);
+                match &collected.facts.zone {
+                    Some(zone) if zone.directive.name == *name => ("answers", text),
+                    _ => (result, text),
+                }
+            }
+            StepKind::Zones => zone(collected, trace, written, is_answered),
+            StepKind::Signing => ("passes", collected.facts.signing_step()),
+            StepKind::Cache => cache_summary(trace, is_over),
+            StepKind::Forward => {
+                stanza += 1;
+                forward_summary(trace, stanza - 1, is_over)
+            }
+            StepKind::Dns64
+                if collected.facts.rtype == "AAAA" && trace.effective_type == Rtype::A =>
+            {
+                (
+                    "passes",
+                    "looks up A records and translates them to AAAA".to_owned(),
+                )
+            }
+            // Repeated lines of such a directive form a single step.
+            _ if let Some(step) = steps.last_mut().filter(|_| is_repeated) => {
+                step.written = step
+                    .written
+                    .take()
+                    .map(|first| format!("{first}, {written}"));
+                continue;
+            }
+            _ => match summary_from_notes(trace, name, kind) {
+                Some(summary) => summary,
+                None if *name == trace.plugin => ("answers", String::new()),
+                None if kind == StepKind::Last => not_reached(),
+                None => continue,
+            },
+        };
+        is_over |= matches!(summary.0, "answers" | "decides");
+        is_answered |= summary.0 == "answers" || summary.0 == "decides" && kind != StepKind::Layers;
+        steps.push(ExplanationStep {
+            step: (*name).to_owned(),
+            result: summary.0.to_owned(),
+            text: summary.1,
+            written: pool_location(collected, block, name).or_else(|| Some(written.clone())),
+            rows: rows(collected, trace, block, name),
+        });
+    }
+    steps
+}
+
+impl StepKind {
+    fn classify(block: &ActiveBlock, directive: &str) -> Self {
+        match directive {
+            // This directive has no layer if the environment disables it.
+            "traefik-externals" => Self::Layers,
+            _ if layers(block, directive).next().is_some() => Self::Layers,
+            _ if has_zones(directive) => Self::Zones,
+            "dnssec" => Self::Signing,
+            "cache" => Self::Cache,
+            "forward" => Self::Forward,
+            "dns64" => Self::Dns64,
+            "whoami" => Self::Last,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Returns the location of the pool that contains the name, if the directive `step` provides
+/// pools. All pools share one step.
+fn pool_location(collected: &CollectedFacts, block: &ActiveBlock, step: &str) -> Option<String> {
+    let rows = collected.rows.iter();
+    let mut rows = rows.filter(|it| layers(block, step).any(|layer| layer == it.row.layer));
+    rows.find_map(|entry| match &entry.row.source {
+        RecordSource::Pool(pool) => block.pool_location(pool),
+        _ => None,
+    })
+}
+
+fn not_reached() -> StepSummary {
+    ("not_reached", "not reached".to_owned())
+}
+
+/// Summarizes the trace notes of a query filter or of a stage that answers by itself. Returns
+/// `None` if it left no note.
+fn summary_from_notes(trace: &QueryTrace, name: &str, kind: StepKind) -> Option<StepSummary> {
+    let notes = trace.steps.iter().filter(|note| note.plugin == name);
+    let note = notes.min_by_key(|note| note.outcome == StepOutcome::Passes)?;
+    if kind == StepKind::Last {
+        return Some(("answers", "answers every query that reaches it".to_owned()));
+    }
+    Some(match &note.outcome {
+        StepOutcome::Passes => ("passes", "passes the query on".to_owned()),
+        StepOutcome::Decides => ("answers", "answers the query".to_owned()),
+        StepOutcome::Denies => ("passes", "the name does not exist in its zones".to_owned()),
+        StepOutcome::Rewrites(name) => ("passes", format!("rewrites the name to {name}")),
+        StepOutcome::Chases(name) => ("answers", format!("answers with a CNAME to {name}")),
+    })
+}
+
+/// Summarizes the step of the zone directive at the location `written`.
+fn zone(
+    collected: &CollectedFacts,
+    trace: &QueryTrace,
+    written: &str,
+    is_over: bool,
+) -> StepSummary {
+    let zone = collected.facts.zone.as_ref();
+    match zone.filter(|zone| zone.directive.written.as_deref() == Some(written)) {
+        Some(zone) => match zone.state.unavailable_reason() {
+            Some(error) => ("decides", format!("zone {} {error}", zone.apex)),
+            None => (
+                "answers",
+                format!("zone {}, {} records", zone.apex, zone.records),
+            ),
+        },
+        None if is_over || !trace.steps.iter().any(|note| has_zones(note.plugin)) => not_reached(),
+        None => ("passes", "not in its zones".to_owned()),
+    }
+}
+
+/// Returns the layers of `block` that belong to the directive `name`.
+fn layers(block: &ActiveBlock, name: &str) -> impl Iterator<Item = LayerId> {
+    let layers = block.layers.iter().filter(move |it| it.plugin == name);
+    layers.map(|it| it.layer)
+}
+
+/// Summarizes the step of a directive that provides local names.
+fn local_summary(
+    collected: &CollectedFacts,
+    trace: &QueryTrace,
+    block: &ActiveBlock,
+    name: &str,
+    is_over: bool,
+) -> StepSummary {
+    let mine: Vec<LayerId> = layers(block, name).collect();
+    let layer_traces = trace.local.layers.iter();
+    let layer_traces: Vec<_> = layer_traces
+        .filter(|layer_trace| mine.contains(&layer_trace.layer))
+        .collect();
+    if layer_traces.iter().all(|layer_trace| !layer_trace.serves) {
+        return ("skipped", "does not handle this name".to_owned());
+    }
+    let stats = collected.stats.layers.iter();
+    let stats = stats.filter(|it| mine.contains(&it.layer));
+    let names: usize = stats.map(|it| it.names - it.reverse_names).sum();
+    let count = match names {
+        0 => "no names".to_owned(),
+        1 => "1 name".to_owned(),
+        _ => format!("{names} names"),
+    };
+    let has = layer_traces.iter().any(|layer_trace| layer_trace.has_name);
+    let decides = trace.local.decider.is_some_and(|it| mine.contains(&it));
+    let is_in_zone = collected.facts.zone.is_some();
+    let is_served = |entry: &AttributedRow| {
+        mine.contains(&entry.row.layer) && collected.facts.owners.contains(&entry.owner)
+    };
+    let is_hidden =
+        |entry: &AttributedRow| mine.contains(&entry.row.layer) && entry.reason.is_some();
+    match (has, decides && trace.plugin == name) {
+        _ if is_in_zone && collected.rows.iter().any(is_served) => (
+            "passes",
+            format!("adds to the zone: {}", describe_answer(collected, &mine)),
+        ),
+        _ if is_in_zone && collected.rows.iter().any(is_hidden) => {
+            ("not_reached", "has this name, but is shadowed".to_owned())
+        }
+        _ if is_in_zone => ("passes", format!("{count}, none used in this answer")),
+        _ if is_over && has => ("not_reached", "has this name, but is shadowed".to_owned()),
+        _ if is_over => not_reached(),
+        (_, true) if trace.local.end.is_some() => ("answers", describe_answer(collected, &mine)),
+        (_, true) => ("decides", format!("{count}, no match and no fallthrough")),
+        (_, false) if names == 0 => ("passes", count),
+        (_, false) => ("passes", format!("{count}, no match")),
+    }
+}
+
+/// Lists the served records of `layers` and their owners, one per line.
+fn describe_answer(collected: &CollectedFacts, layers: &[LayerId]) -> String {
+    let is_served =
+        |entry: &&AttributedRow| layers.contains(&entry.row.layer) && entry.row.hidden.is_none();
+    let mut lines: Vec<String> = Vec::new();
+    for entry in collected.rows.iter().filter(is_served).take(MAX_LINES) {
+        let (rtype, value) = type_and_value(&entry.row.rdata);
+        let value = value.trim_end_matches('.');
+        lines.push(format!("{rtype} {value}, TTL {} s", entry.row.ttl));
+        let label = entry.owner.label.as_ref();
+        let label = label.map_or_else(String::new, |label| format!(", label {label}"));
+        let by = format!("{}{label}", entry.owner.phrase());
+        if lines.contains(&by) {
+            continue;
+        }
+        lines.push(by);
+    }
+    lines.join("\n")
+}
+
+fn cache_summary(trace: &QueryTrace, is_over: bool) -> StepSummary {
+    match &trace.cached {
+        _ if is_over => not_reached(),
+        Some(hit) => match hit.remaining {
+            Some(seconds) => ("answers", format!("cached for another {seconds} s")),
+            None => ("answers", "expired, served stale".to_owned()),
+        },
+        None if trace.is_special || trace.is_client_refused => not_reached(),
+        None => ("passes", "not cached".to_owned()),
+    }
+}
+
+/// Summarizes the step of the `forward` directive with index `number`.
+fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> StepSummary {
+    let order = trace
+        .preview
+        .as_ref()
+        .filter(|preview| preview.stanza == number);
+    let is_own = trace.stanza == Some(number);
+    match order {
+        _ if is_over => not_reached(),
+        Some(preview) => ("answers", upstreams(&preview.upstreams)),
+        None if is_own && trace.is_special => {
+            ("decides", "special-use names are not forwarded".to_owned())
+        }
+        None if is_own && trace.is_client_refused => {
+            ("decides", "client is not in allow_from".to_owned())
+        }
+        None => ("skipped", "does not handle this name".to_owned()),
+    }
+}
+
+/// Lists the upstreams in the order in which they are tried, one per line.
+fn upstreams(upstreams: &[UpstreamStatus]) -> String {
+    let lines = upstreams.iter().enumerate().map(|(index, upstream)| {
+        let order = if index == 0 { "" } else { "then " };
+        format!("{order}{}, {}", upstream.address, describe_state(upstream))
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the rows that the directive `name` provides for the queried name.
+fn rows(
+    collected: &CollectedFacts,
+    trace: &QueryTrace,
+    block: &ActiveBlock,
+    name: &str,
+) -> Vec<RecordItem> {
+    let mine: Vec<LayerId> = layers(block, name).collect();
+    let rows = collected
+        .rows
+        .iter()
+        .filter(|it| mine.contains(&it.row.layer));
+    let to_api_row = |entry: &AttributedRow| {
+        let is_served =
+            collected.facts.zone.is_some() || trace.local.decider == Some(entry.row.layer);
+        let reason = entry
+            .reason
+            .or_else(|| (!is_served).then_some(EARLIER_STAGE));
+        api_row(&entry.name, &entry.row, name, reason, entry.owner.clone())
+    };
+    rows.map(to_api_row).collect()
+}
+
+/// The maximum number of records listed in a step.
+const MAX_LINES: usize = 8;

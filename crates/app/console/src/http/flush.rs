@@ -1,0 +1,244 @@
+//! `/cache/flush`: removes cache entries before their TTL expires.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use portolan_forward::FlushSelector;
+use portolan_forward::ResponseCache;
+use portolan_proto::Name;
+use portolan_proto::Rtype;
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
+use serde::Deserialize;
+use serde::Serialize;
+
+use super::url::escaped;
+use super::url::unescaped;
+
+/// The path of the flush endpoint.
+const PATH: &str = "/cache/flush";
+
+/// The maximum number of names that are invalidated individually. Above it, the whole zone is
+/// flushed.
+const MAX_INDIVIDUAL_NAMES: usize = 8;
+
+/// A shared view of the response caches of the active configuration.
+#[derive(Clone, Debug, Default)]
+pub struct ActiveCaches(Arc<ArcSwap<Vec<Arc<ResponseCache>>>>);
+
+/// The JSON response to a flush request.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct FlushReport {
+    name: String,
+    /// The record type, or `None` for all types.
+    #[serde(rename = "type")]
+    qtype: Option<String>,
+    /// Whether subdomains were flushed too.
+    below: bool,
+    /// The number of entries removed.
+    pub flushed: usize,
+}
+
+impl ActiveCaches {
+    /// Replaces the set of active caches.
+    pub fn replace(&self, caches: Vec<Arc<ResponseCache>>) {
+        self.0.store(Arc::new(caches));
+    }
+
+    /// Removes `names` from all caches, or the whole `zone` if there are more than
+    /// `MAX_INDIVIDUAL_NAMES`.
+    pub fn invalidate(&self, zone: &Name, names: &[&Name]) {
+        let is_many = names.len() > MAX_INDIVIDUAL_NAMES;
+        let names = if is_many { &[zone] } else { names };
+        for name in names {
+            let names = FlushSelector {
+                name: (*name).clone(),
+                qtype: None,
+                below: is_many,
+            };
+            for cache in &**self.0.load() {
+                cache.flush(&names);
+            }
+        }
+    }
+
+    /// Removes the entries that a query string selects, and returns a JSON report.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if the query string is invalid.
+    pub(crate) fn flush(&self, query: &str) -> Result<String, String> {
+        let names = read(query)?;
+        let caches = self.0.load();
+        let flushed = caches.iter().map(|cache| cache.flush(&names)).sum();
+        tracing::info!(
+            plugin = "cache",
+            entries = flushed,
+            "names are flushed from the cache"
+        );
+        let report = FlushReport {
+            name: names.name.to_string(),
+            qtype: names.qtype.map(|qtype| qtype.to_string()),
+            below: names.below,
+            flushed,
+        };
+        serde_json::to_string(&report).map_err(|error| error.to_string())
+    }
+}
+
+/// Returns the admin route that flushes names from `caches`.
+pub fn flush_route(caches: ActiveCaches) -> AdminRoute {
+    let flush = move |query: String| match caches.flush(&query) {
+        Ok(report) => AdminResponse::Json(report),
+        Err(error) => AdminResponse::BadRequest(error),
+    };
+    AdminRoute {
+        serves: EndpointKind::Health,
+        path: PATH,
+        method: RouteMethod::Post,
+        access: RouteAccess::Local,
+        method_hint: None,
+        handler: RouteHandler::new(move |query| ready(flush(query))),
+    }
+}
+
+/// Builds the path and query string of a flush request.
+///
+/// # Errors
+///
+/// Fails if the server would reject the name or the type.
+pub fn flush_path(name: &str, qtype: Option<&str>, below: bool) -> Result<String, String> {
+    let mut query = format!("name={}", escaped(name));
+    if let Some(qtype) = qtype {
+        query.push_str("&type=");
+        query.push_str(&escaped(qtype));
+    }
+    if below {
+        query.push_str("&below=true");
+    }
+    read(&query)?;
+    Ok(format!("{PATH}?{query}"))
+}
+
+/// Parses `name=NAME[&type=TYPE][&below=true|false]`.
+fn read(query: &str) -> Result<FlushSelector, String> {
+    let (mut name, mut qtype, mut below) = (None, None, None);
+    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
+        let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        let value = unescaped(value).ok_or_else(|| format!("{key}: invalid percent-encoding"))?;
+        let twice = match key {
+            "name" => {
+                let read: Name = value.parse().map_err(|error| format!("name: {error}"))?;
+                name.replace(read).is_some()
+            }
+            "type" => {
+                let read: Rtype = value.parse().map_err(|_| {
+                    format!("type: {value:?} is not a record type such as A or TYPE65")
+                })?;
+                qtype.replace(read).is_some()
+            }
+            "below" => {
+                let read: bool = value
+                    .parse()
+                    .map_err(|_| format!("below: {value:?} is neither true nor false"))?;
+                below.replace(read).is_some()
+            }
+            _ => {
+                return Err(format!(
+                    "unknown parameter {key:?} (valid: name, type, below)"
+                ));
+            }
+        };
+        if twice {
+            return Err(format!("{key} is given twice"));
+        }
+    }
+    Ok(FlushSelector {
+        name: name.ok_or(
+            "the name is missing: pass name=NAME, or name=. with below=true for all names",
+        )?,
+        qtype,
+        below: below.unwrap_or(false),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_string_selects_the_entries_to_flush() {
+        for (query, name, qtype, below) in [
+            ("name=example.org", "example.org.", None, false),
+            (
+                "name=Example.org.&type=aaaa",
+                "Example.org.",
+                Some(Rtype::AAAA),
+                false,
+            ),
+            (
+                "below=true&type=TYPE65280&name=.",
+                ".",
+                Some(Rtype(65280)),
+                true,
+            ),
+            ("name=%61.example&below=false", "a.example.", None, false),
+        ] {
+            let names = read(query).unwrap();
+            let name: Name = name.parse().unwrap();
+            assert_eq!(names, FlushSelector { name, qtype, below }, "{query}");
+        }
+    }
+
+    #[test]
+    fn an_invalid_query_string_is_rejected() {
+        for (query, message) in [
+            ("", "the name is missing"),
+            ("below=true", "the name is missing"),
+            ("name=", "name: "),
+            ("name=a..b", "name: "),
+            ("name=%zz", "name: invalid percent-encoding"),
+            ("name=%4", "name: invalid percent-encoding"),
+            ("name=%+4", "name: invalid percent-encoding"),
+            ("name=%ff", "name: invalid percent-encoding"),
+            ("name=a&name=b", "name is given twice"),
+            ("name=a&type=NOPE", "type: \"NOPE\" is not a record type"),
+            ("name=a&below=1", "below: \"1\" is neither"),
+            ("name=a&bellow=true", "unknown parameter \"bellow\""),
+        ] {
+            let error = read(query).unwrap_err();
+            assert!(error.contains(message), "{query}: {error}");
+        }
+    }
+
+    #[test]
+    fn command_line_arguments_round_trip_through_the_path() {
+        for name in [
+            "example.org",
+            "*.example.org",
+            "a\\&b.example",
+            "b\u{fc}cher.example",
+        ] {
+            let path = flush_path(name, Some("A"), true).unwrap();
+            assert!(path.is_ascii() && !path.contains(' '), "{path}");
+            let names = read(path.strip_prefix("/cache/flush?").unwrap()).unwrap();
+            assert_eq!(names.name, name.parse().unwrap(), "{name}");
+            assert_eq!((names.qtype, names.below), (Some(Rtype::A), true));
+        }
+        assert!(flush_path("a..b", None, false).is_err());
+        assert!(flush_path("a", Some("NOPE"), false).is_err());
+    }
+
+    #[test]
+    fn the_report_serializes_with_these_fields() {
+        assert_eq!(
+            ActiveCaches::default().flush("name=a").unwrap(),
+            r#"{"name":"a.","type":null,"below":false,"flushed":0}"#
+        );
+    }
+}

@@ -1,0 +1,287 @@
+//! The chart of queries per second, stacked by outcome, as SVG.
+//!
+//! Positions are percentages, so that the plot stretches to any width while its text keeps its size.
+
+use std::fmt;
+use std::fmt::Write as _;
+
+use askama::filters::Html;
+use askama::filters::escape;
+
+/// The query rate and the share of each outcome in one sampling interval of the chart.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct ChartSample {
+    /// The share of queries that were answered locally, from 0 to 1.
+    pub(crate) known: f64,
+    /// The share of queries that were answered from the cache.
+    pub(crate) cached: f64,
+    /// The share of queries that failed.
+    pub(crate) failed: f64,
+    /// Queries per second.
+    pub(crate) rate: f64,
+}
+
+/// A marker on the query chart for a name that was added or removed.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ChartMarker {
+    /// The time, from 0 at the left edge to 1 at the right edge.
+    pub(crate) at: f64,
+    /// The first label of the name.
+    pub(crate) label: String,
+    /// Whether the name was added.
+    pub(crate) is_added: bool,
+}
+
+/// The number of points on the time axis, which spans ten minutes.
+pub(crate) const CHART_POINTS: usize = 113;
+
+/// The distance between two points, in percent.
+const STEP: f64 = 100.0 / 112.0;
+
+const MAX_MARKERS: usize = 8;
+const MAX_LABEL: usize = 16;
+
+/// The smallest distance between two markers, in percent.
+const MARKER_SPACING: f64 = 2.4;
+
+/// The outcomes from the top of the stack down: a CSS class, and the share of queries at or below it.
+const BANDS: [(&str, ShareFn); 4] = [
+    ("fail", |_| 1.0),
+    ("deep", |sample| 1.0 - sample.failed),
+    ("shoal", |sample| sample.known + sample.cached),
+    ("land", |sample| sample.known),
+];
+
+type ShareFn = fn(&ChartSample) -> f64;
+
+struct ChartPlot {
+    /// Each sample with its distance from the left edge, newest first.
+    points: Vec<(f64, ChartSample)>,
+    /// The rate between two grid lines.
+    tick: f64,
+    /// The number of grid lines above zero.
+    ticks: u8,
+}
+
+/// Draws the samples, given oldest first. The time before the first sample stays empty.
+pub(crate) fn chart(samples: &[ChartSample], markers: &[ChartMarker]) -> String {
+    let mut svg = String::with_capacity(8 * 1024);
+    // Writing to a string does not fail.
+    let _ = ChartPlot::new(samples).draw(&mut svg, markers);
+    svg
+}
+
+impl ChartPlot {
+    fn new(samples: &[ChartSample]) -> Self {
+        // A sample is plotted at the end of its interval. The first also marks where that begins.
+        let newest_first = samples
+            .iter()
+            .rev()
+            .chain(samples.first())
+            .take(CHART_POINTS);
+        let points: Vec<(f64, ChartSample)> = (0_u8..)
+            .zip(newest_first)
+            .map(|(age, sample)| ((100.0 - f64::from(age) * STEP).max(0.0), *sample))
+            .collect();
+        let peak = points.iter().map(|(_, it)| it.rate).fold(1.0, f64::max);
+        let magnitude = 10_f64.powf((peak / 5.0).log10().floor());
+        let mut steps = [1.0, 2.0, 5.0].into_iter().map(|it| it * magnitude);
+        let tick = steps
+            .find(|it| it * 5.0 >= peak)
+            .unwrap_or(10.0 * magnitude);
+        let ticks = (1..5).find(|it| f64::from(*it) * tick >= peak).unwrap_or(5);
+        Self {
+            points,
+            tick,
+            ticks,
+        }
+    }
+
+    /// Returns the distance of a rate from the top edge, in percent.
+    fn y(&self, rate: f64) -> f64 {
+        (100.0 - 100.0 * rate / (self.tick * f64::from(self.ticks))).clamp(0.0, 100.0)
+    }
+
+    fn draw(&self, svg: &mut String, markers: &[ChartMarker]) -> fmt::Result {
+        svg.push_str(
+            "<svg role=\"img\" aria-label=\"Queries per second in the last ten minutes, by outcome\">",
+        );
+        if let Some(&(start, _)) = self.points.last() {
+            self.draw_bands(svg, start)?;
+        }
+        self.draw_axes(svg)?;
+        self.draw_markers(svg, markers)?;
+        svg.write_str("</svg>")
+    }
+
+    fn draw_bands(&self, svg: &mut String, start: f64) -> fmt::Result {
+        svg.push_str("<svg viewBox=\"0 0 100 100\" preserveAspectRatio=\"none\">");
+        let mut line = String::new();
+        let mut bands = BANDS.iter().peekable();
+        while let Some((class, share)) = bands.next() {
+            // An empty band would show as a colored fringe around the one below it.
+            let is_empty = bands.peek().is_some_and(|(_, below)| {
+                self.points
+                    .iter()
+                    .all(|(_, it)| it.rate * (share(it) - below(it)) < 1e-9)
+            });
+            if is_empty {
+                continue;
+            }
+            line.clear();
+            for (x, sample) in &self.points {
+                write!(line, " {x:.1} {:.1}", self.y(sample.rate * share(sample)))?;
+            }
+            write!(svg, "<path class=\"{class}\" d=\"M{line}V100H100z\"/>")?;
+        }
+        write!(svg, "<path class=\"coast\" d=\"M{line}\"/></svg>")?;
+        if self.points.len() < CHART_POINTS {
+            write!(
+                svg,
+                "<line class=\"start\" x1=\"{start:.1}%\" x2=\"{start:.1}%\" y2=\"100%\"/>"
+            )?;
+        }
+        // The label needs room on a narrow screen too.
+        if start > 40.0 {
+            write!(
+                svg,
+                "<text x=\"{start:.1}%\" dx=\"-10\" y=\"18\">Server started</text>"
+            )?;
+        }
+        Ok(())
+    }
+
+    fn draw_axes(&self, svg: &mut String) -> fmt::Result {
+        for index in 0..=self.ticks {
+            let rate = f64::from(index) * self.tick;
+            let (y, label) = (self.y(rate), axis_label(rate));
+            write!(
+                svg,
+                "<line class=\"grid\" x2=\"100%\" y1=\"{y:.1}%\" y2=\"{y:.1}%\"/>\
+                 <text x=\"-7\" y=\"{y:.1}%\" dy=\"4\">{label}</text>"
+            )?;
+        }
+        svg.push_str(
+            "<rect class=\"neat\" width=\"100%\" height=\"100%\"/><g class=\"time\">\
+             <rect class=\"neat\" y=\"100%\" width=\"100%\" height=\"5\"/>",
+        );
+        for minutes in (1..=10).rev() {
+            let x = 100 - 10 * minutes;
+            if minutes % 2 == 0 {
+                write!(
+                    svg,
+                    "<rect class=\"ticks\" x=\"{x}%\" y=\"100%\" width=\"10%\" height=\"5\"/>"
+                )?;
+            }
+            let class = if minutes % 5 == 0 { "major" } else { "minor" };
+            write!(
+                svg,
+                "<text class=\"{class}\" x=\"{x}%\" y=\"100%\" dy=\"22\">{minutes} min ago</text>"
+            )?;
+        }
+        svg.write_str("<text x=\"100%\" y=\"100%\" dy=\"22\">now</text></g>")
+    }
+
+    /// Draws the newest markers that have room, on top of the band of local queries.
+    fn draw_markers(&self, svg: &mut String, markers: &[ChartMarker]) -> fmt::Result {
+        let Some(&(start, first)) = self.points.last() else {
+            return Ok(());
+        };
+        svg.push_str("<g class=\"ports\">");
+        let mut taken: Vec<f64> = Vec::new();
+        for marker in markers
+            .iter()
+            .filter(|marker| (0.0..=1.0).contains(&marker.at))
+        {
+            let x = (marker.at * 100.0).max(start).clamp(0.8, 99.2);
+            if taken.len() >= MAX_MARKERS || taken.iter().any(|it| (it - x).abs() < MARKER_SPACING)
+            {
+                continue;
+            }
+            taken.push(x);
+            let nearest = self.points.iter().find(|(at, _)| *at <= x + STEP / 2.0);
+            let sample = nearest.map_or(first, |(_, sample)| *sample);
+            let y = self.y(sample.rate * sample.known);
+            let class = if marker.is_added { "came" } else { "went" };
+            let (offset, side) = if y < 50.0 {
+                (-9, "below")
+            } else {
+                (9, "above")
+            };
+            let label: String = marker.label.chars().take(MAX_LABEL).collect();
+            let Ok(label) = escape(label, Html);
+            write!(
+                svg,
+                "<svg x=\"{x:.1}%\" y=\"{y:.1}%\"><circle r=\"3.2\" class=\"{class}\"/>\
+                 <text class=\"{side}\" transform=\"rotate(-90)\" x=\"{offset}\" y=\"4\">{label}</text></svg>"
+            )?;
+        }
+        svg.write_str("</g>")
+    }
+}
+
+/// Formats a rate in at most four characters, such as `0.2`, `500` or `1.5k`.
+fn axis_label(rate: f64) -> String {
+    let (number, suffix) = match rate {
+        1e6.. => (rate / 1e6, "M"),
+        1e3.. => (rate / 1e3, "k"),
+        _ => (rate, ""),
+    };
+    format!("{}{suffix}", format!("{number:.1}").trim_end_matches(".0"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sample(rate: f64) -> ChartSample {
+        ChartSample {
+            known: 0.25,
+            cached: 0.25,
+            failed: 0.25,
+            rate,
+        }
+    }
+
+    #[test]
+    fn outcomes_are_stacked_rates_and_nothing_is_drawn_before_the_start() {
+        let svg = chart(&[sample(40.0), sample(0.0)], &[]);
+        for (class, y) in [("fail", 0), ("deep", 25), ("shoal", 50), ("land", 75)] {
+            let path = format!("\"{class}\" d=\"M 100.0 100.0 99.1 {y}.0 98.2 {y}.0V100H100z\"");
+            assert!(svg.contains(&path), "{path} in {svg}");
+        }
+        assert!(!chart(&[], &[]).contains("<path"));
+    }
+
+    #[test]
+    fn the_axes_are_labeled_and_reach_the_peak() {
+        for (peak, top) in [
+            (0.0, "1"),
+            (4.7, "5"),
+            (12.0, "15"),
+            (1_400.0, "1.5k"),
+            (2e6, "2M"),
+        ] {
+            let svg = chart(&[sample(peak)], &[]);
+            assert!(
+                svg.contains(&format!("y=\"0.0%\" dy=\"4\">{top}<")),
+                "{peak}: {svg}"
+            );
+            assert!(svg.contains(">10 min ago<") && svg.contains(">now<"));
+        }
+    }
+
+    #[test]
+    fn the_chart_is_small_and_labels_are_escaped() {
+        let marker = |n: u8| ChartMarker {
+            at: f64::from(n) / 99.0,
+            label: "<script>alert".to_owned(),
+            is_added: true,
+        };
+        let markers: Vec<ChartMarker> = (0..100).map(marker).collect();
+        let svg = chart(&[sample(12.4); 200], &markers);
+        assert!(svg.len() < 12 * 1024, "{} bytes", svg.len());
+        assert!(!svg.contains("<script>") && !svg.contains("Server started"));
+        assert_eq!(svg.matches("<circle").count(), MAX_MARKERS);
+    }
+}

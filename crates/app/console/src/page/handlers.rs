@@ -1,0 +1,196 @@
+//! The console's HTML pages, which present the same data as the API.
+
+use std::collections::BTreeMap;
+
+use portolan_forward::UpstreamStatus;
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
+use portolan_telemetry::admin::AdminRequest;
+use portolan_telemetry::admin::AdminResponse;
+
+use super::ChangeLine;
+use super::HomePageData;
+use super::MAX_CHANGES;
+use super::UpstreamLine;
+use super::chart::ChartMarker;
+use super::explain_page;
+use super::home_page;
+use super::records_page;
+use crate::Console;
+use crate::api::RecordOwner;
+use crate::http::parameters;
+use crate::http::parameters::ParameterError;
+use crate::records::owner::owner;
+use crate::sources::zones;
+use crate::status::members::is_member_unreachable;
+use crate::status::traffic::CHART_SPAN;
+use crate::status::upstreams::describe_state;
+use crate::text::age::age;
+use crate::text::count;
+use crate::text::display_name;
+use crate::text::elapsed_since;
+use crate::text::is_forward_name;
+
+/// The maximum number of changes marked on the chart.
+const MAX_MARKERS: usize = 64;
+
+/// The maximum number of files and zones listed individually on the home page.
+const MAX_SOURCE_LINES: usize = 12;
+
+impl Console {
+    pub(crate) async fn home_page(&self) -> AdminResponse {
+        let (status, name_counts, upstreams) = self.status_with_details().await;
+        let host = &status.host;
+        let changes = self
+            .0
+            .builder
+            .change_log()
+            .last_matching(MAX_MARKERS, is_forward_name);
+        let mut home = HomePageData {
+            label: self.0.active_config.load().label(),
+            samples: self.0.traffic.samples(),
+            sources: self.source_lines(&name_counts),
+            names_by_source: name_counts.origins.values().sum(),
+            has_zones: self
+                .0
+                .active_config
+                .load()
+                .blocks
+                .iter()
+                .any(|it| !it.zones.all().is_empty()),
+            upstreams: upstreams.iter().map(upstream_line).collect(),
+            publishing: self.0.publishers.summaries(),
+            ..HomePageData::default()
+        };
+        for entry in changes {
+            let name = display_name(&entry.change.name);
+            let ago = elapsed_since(entry.time);
+            let is_added = entry.change.is_added;
+            home.markers.push(ChartMarker {
+                at: 1.0 - ago.as_secs_f64() / CHART_SPAN.as_secs_f64(),
+                label: name.split('.').next().unwrap_or_default().to_owned(),
+                is_added,
+            });
+            if home.changes.len() >= MAX_CHANGES {
+                continue;
+            }
+            // The page lists changes by host, so this host is shown by name too.
+            let owner = RecordOwner {
+                here: false,
+                ..owner(&entry.change.source, host)
+            };
+            let who = match is_added {
+                true => owner.phrase(),
+                false if is_member_unreachable(&self.0, &entry.change.source) => {
+                    format!("{} is unreachable", owner.host)
+                }
+                false if owner.kind == "container" => "container stopped".to_owned(),
+                false => "removed".to_owned(),
+            };
+            home.changes
+                .push(ChangeLine::new(&name, is_added, who, age(ago)));
+        }
+        AdminResponse::Page(home_page(&status, &home))
+    }
+
+    /// Renders the explanation page, or a "bad request" response if the parameters are invalid.
+    pub(crate) async fn explain_page(&self, request: &AdminRequest) -> AdminResponse {
+        match self.explain(request).await {
+            Ok(explanation) => AdminResponse::Page(explain_page(&self.host(), &explanation)),
+            Err(ParameterError { detail, .. }) => AdminResponse::BadRequest(detail),
+        }
+    }
+
+    /// Renders the page that lists records.
+    pub(crate) async fn records_page(&self, request: &AdminRequest) -> AdminResponse {
+        let mut filter = match parameters::record_filter(&request.query) {
+            Ok(filter) => filter,
+            Err(ParameterError { detail, .. }) => return AdminResponse::BadRequest(detail),
+        };
+        // Reverse records are listed only on request, because they may outnumber the forward names.
+        filter.is_forward_only = filter.text.is_none() && filter.rtype.is_none();
+        let text = filter.text.clone().unwrap_or_default();
+        let rtype = filter.rtype.clone().unwrap_or_default();
+        let list = self.records(filter).await;
+        AdminResponse::Page(records_page(&self.host(), &list, &text, &rtype))
+    }
+
+    /// Returns a label and a summary for each source of names: this host first, then other members,
+    /// then files and zones.
+    fn source_lines(&self, name_counts: &NameCounts) -> Vec<(String, String)> {
+        let mut here = 0;
+        let mut elsewhere: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut others = Vec::new();
+        for (origin, names) in &name_counts.origins {
+            let mut add = |label: &str| others.push((label.to_owned(), count(*names, "name")));
+            match origin {
+                SourceGroup::Engine(_) => here += names,
+                SourceGroup::Member(id) => *elsewhere.entry(id).or_default() += names,
+                SourceGroup::HostsFile(path) => add(&format!("File {path}")),
+                SourceGroup::TraefikFile(path) => add(&format!(
+                    "Traefik file {}",
+                    path.rsplit('/').next().unwrap_or(path)
+                )),
+                SourceGroup::Kubernetes(cluster) => add(&format!("Kubernetes ({cluster})")),
+                SourceGroup::Inline => add("Configuration"),
+            }
+        }
+        others.sort_unstable();
+        let layout = self.0.active_config.load();
+        others.extend(zones::all(&layout).iter().map(|zone| {
+            let summary = zone
+                .state
+                .unavailable_reason()
+                .map_or_else(|| count(zone.records, "record"), str::to_owned);
+            (format!("Zone {}", zone.apex), summary)
+        }));
+        if others.len() > MAX_SOURCE_LINES {
+            let more = others.split_off(MAX_SOURCE_LINES - 1).len();
+            others.push((count(more, "more source"), String::new()));
+        }
+        let mut members: BTreeMap<String, String> = BTreeMap::new();
+        for member in self.0.clusters.members() {
+            let summary = match &*member.state {
+                "self" => continue,
+                "failed" | "silent" => match self.withdrawn(&member.id) {
+                    Some((names, _)) => format!("unreachable, {} removed", count(names, "name")),
+                    None => "unreachable".to_owned(),
+                },
+                _ => count(elsewhere.get(&*member.id).copied().unwrap_or(0), "name"),
+            };
+            members.insert(format!("Member {}", member.name), summary);
+        }
+        let away = layout
+            .engines()
+            .find_map(|engine| *engine.unreachable_since.borrow());
+        let own = (here > 0).then(|| {
+            let here = count(here, "name");
+            let known = match away {
+                Some(time) => format!("{here}, as of {} ago", age(elapsed_since(time))),
+                None => here,
+            };
+            let engines = name_counts
+                .origins
+                .keys()
+                .filter(|it| matches!(it, SourceGroup::Engine(_)));
+            match engines.count() {
+                1 => ("Containers".to_owned(), known),
+                hosts => (format!("Containers on {hosts} hosts"), known),
+            }
+        });
+        own.into_iter().chain(members).chain(others).collect()
+    }
+}
+
+/// Converts an upstream's state to its line on the home page.
+fn upstream_line(upstream: &UpstreamStatus) -> UpstreamLine {
+    UpstreamLine {
+        address: upstream.address.trim_end_matches(":53").to_owned(),
+        via: match upstream.via {
+            "tls" => "TLS".to_owned(),
+            "https" => "HTTPS".to_owned(),
+            _ => String::new(),
+        },
+        state: describe_state(upstream),
+    }
+}

@@ -1,0 +1,181 @@
+//! Determines why a record is not served, using the same routing and stages that serve queries.
+
+use portolan_authority::active_zones::ActiveZone;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use portolan_table::HiddenReason;
+use portolan_table::RowExplanation;
+use portolan_table::TableSnapshot;
+use portolan_zone::Zone;
+
+use crate::active::ConfigLayout;
+use crate::active::block::ActiveBlock;
+use crate::explain::facts::ZoneState;
+use crate::sources::zones::state_at;
+
+pub(crate) const NOT_ASKED: &str = "not_asked";
+pub(crate) const EARLIER_STAGE: &str = "earlier_stage";
+
+/// The rows of one name in the record table.
+#[derive(Clone, Copy)]
+pub(crate) struct RowsOfName<'a> {
+    pub(crate) snapshot: &'a TableSnapshot,
+    pub(crate) owner: &'a Name,
+    pub(crate) all: &'a [RowExplanation],
+}
+
+impl RowsOfName<'_> {
+    /// Returns the reason why no server block answers with a row, or `None` if one does.
+    pub(crate) fn for_all_blocks(
+        self,
+        layout: &ConfigLayout,
+        row: &RowExplanation,
+    ) -> Option<&'static str> {
+        let mut blocks = layout
+            .blocks
+            .iter()
+            .filter(|it| it.has_layer(row.layer))
+            .peekable();
+        if row.hidden.is_some() || blocks.peek().is_none() {
+            return in_layer(row);
+        }
+        combined(blocks.map(|block| {
+            let reason = |qname: &Name| self.for_query(block, qname, row);
+            for_any_query(block, self.owner, row.rdata.rtype(), reason)
+        }))
+    }
+
+    /// Returns why a block that looks up `qname` does not answer with a row. `qname` is the owner,
+    /// or a name below it if it is a wildcard.
+    pub(crate) fn for_query(
+        self,
+        block: &ActiveBlock,
+        qname: &Name,
+        row: &RowExplanation,
+    ) -> Option<&'static str> {
+        let rtype = row.rdata.rtype();
+        let running = block.running()?;
+        if row.hidden.is_some() || !block.has_layer(row.layer) {
+            return in_layer(row);
+        }
+        if !running.searches(row.layer, qname, rtype) {
+            return Some(NOT_ASKED);
+        }
+        if running.intercepts(qname, rtype) {
+            return Some(EARLIER_STAGE);
+        }
+        let is_owner = qname == self.owner;
+        if let Some(zone) = block.zones.enclosing(qname)
+            && (is_owner || running.answers_from_zone(qname, rtype))
+        {
+            return self.in_zone(block, &zone, row);
+        }
+        let is_served = match running.local_answer(self.snapshot, qname, rtype) {
+            // The snapshot may be a moment older or newer than the rows.
+            answer if is_owner => answer.is_none_or(|(layer, _)| layer == row.layer),
+            Some((layer, set)) => layer == row.layer && contains(set, &row.rdata),
+            None => false,
+        };
+        (!is_served).then_some(EARLIER_STAGE)
+    }
+
+    /// Returns why a zone, which has merged the rows of its names, does not contain a row.
+    fn in_zone(
+        self,
+        block: &ActiveBlock,
+        zone: &ActiveZone,
+        row: &RowExplanation,
+    ) -> Option<&'static str> {
+        let Ok(content) = &zone.content else {
+            return Some("zone_missing");
+        };
+        let layers = block.layers.iter().take_while(|it| it.layer != row.layer);
+        let mut earlier = layers.flat_map(|it| self.all.iter().filter(|row| row.layer == it.layer));
+        match state_at(zone, self.owner) {
+            ZoneState::Delegated(_) => Some("delegated"),
+            ZoneState::Signed => Some("signed_zone"),
+            _ if zone_contains(content, self.owner, &row.rdata) => None,
+            _ if earlier.any(|other| zone_contains(content, self.owner, &other.rdata)) => {
+                Some(EARLIER_STAGE)
+            }
+            _ => Some("zone_data"),
+        }
+    }
+}
+
+/// Returns why none of `blocks` answers with an RRset that their zone at `apex` contains.
+pub(crate) fn of_zone_record(
+    blocks: &[&ActiveBlock],
+    apex: &Name,
+    owner: &Name,
+    rtype: Rtype,
+) -> Option<&'static str> {
+    // A delegation belongs to the parent zone, wherever queries for the child go.
+    if matches!(rtype, Rtype::NS | Rtype::DS) && owner != apex {
+        return None;
+    }
+    combined(blocks.iter().map(|block| {
+        for_any_query(block, owner, rtype, |qname| {
+            if block.running()?.intercepts(qname, rtype) {
+                return Some(EARLIER_STAGE);
+            }
+            (block.zones.served.current().apex_of(qname) != Some(apex)).then_some("zone_data")
+        })
+    }))
+}
+
+/// Returns why a block answers no query with a record, given the reason for one query name.
+fn for_any_query(
+    block: &ActiveBlock,
+    owner: &Name,
+    rtype: Rtype,
+    reason: impl Fn(&Name) -> Option<&'static str>,
+) -> Option<&'static str> {
+    // A zone goes to secondaries as a whole.
+    let is_transferred = |qname: &Name| {
+        block.directive_location("transfer").is_some() && block.zones.enclosing(qname).is_some()
+    };
+    combined(block.samples(owner).iter().map(|qname| {
+        match block.is_looked_up(qname, rtype) || is_transferred(qname) {
+            true => reason(qname),
+            false => Some(NOT_ASKED),
+        }
+    }))
+}
+
+/// Returns `None` if any of the reasons is, and otherwise the most specific one.
+fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'static str> {
+    let mut combined = NOT_ASKED;
+    for reason in reasons {
+        let reason = reason?;
+        if combined == NOT_ASKED {
+            combined = reason;
+        }
+    }
+    Some(combined)
+}
+
+/// Returns the reason why a row is hidden within its own layer, if it is.
+fn in_layer(row: &RowExplanation) -> Option<&'static str> {
+    row.hidden.map(|reason| match reason {
+        HiddenReason::CnameBesideOtherData => "beside_other_data",
+        HiddenReason::SeveralCnames => "several_aliases",
+        HiddenReason::Down => "check_fails",
+        HiddenReason::NoAddress => "no_address",
+        HiddenReason::RrsetFull => "too_many",
+        // The remaining reasons all concern containers that are not running.
+        _ => "down",
+    })
+}
+
+fn zone_contains(zone: &Zone, name: &Name, value: &Rdata) -> bool {
+    contains(zone.rrset(name, value.rtype()), value)
+}
+
+fn contains(set: Option<RrsetRef<'_>>, value: &Rdata) -> bool {
+    let mut wire = Vec::new();
+    value.write_to(&mut wire);
+    set.is_some_and(|set| set.rdata().any(|other| other == wire))
+}

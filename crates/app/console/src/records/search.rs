@@ -1,0 +1,154 @@
+//! Searches all names in the table. There may be hundreds of thousands, so nothing is allocated for
+//! names that do not match.
+
+use std::fmt::Write as _;
+
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_table::NameRows;
+use portolan_table::RowListing;
+use portolan_table::is_reverse;
+
+use super::filter::RecordFilter;
+use super::owner::owner;
+use crate::explain::similar::SimilarNames;
+use crate::text::display_name;
+
+/// Matches table rows against a filter's text, type and host.
+pub(crate) struct RowMatcher<'f> {
+    filter: &'f RecordFilter,
+    /// The match result for each source, by source index. Empty if the filter does not depend on
+    /// sources.
+    sources: Vec<SourceMatch>,
+    /// Whether the search text could be part of an IP address.
+    may_be_address: bool,
+    /// A reusable buffer for formatting names and values.
+    buffer: String,
+}
+
+/// The result of matching a record filter against a source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SourceMatch {
+    /// The source is not on the requested host.
+    OtherHost,
+    /// The source's description contains the search text.
+    HasText,
+    /// The source does not decide: the name or the value must contain the search text.
+    Undecided,
+}
+
+impl<'f> RowMatcher<'f> {
+    /// Creates a matcher for the rows of `listing`. `host` is the name of this host.
+    pub(crate) fn new(filter: &'f RecordFilter, listing: &RowListing, host: &str) -> Self {
+        let match_source = |source| {
+            let owner = owner(source, host);
+            match (&filter.host, &filter.text) {
+                (Some(host), _) if !host.eq_ignore_ascii_case(&owner.host) => {
+                    SourceMatch::OtherHost
+                }
+                (_, Some(text)) if owner.phrase().to_lowercase().contains(text) => {
+                    SourceMatch::HasText
+                }
+                _ => SourceMatch::Undecided,
+            }
+        };
+        let mut sources = Vec::new();
+        if filter.text.is_some() || filter.host.is_some() {
+            sources.extend(
+                listing
+                    .sources()
+                    .map(|it| it.map_or(SourceMatch::Undecided, match_source)),
+            );
+        }
+        let mut letters = filter.text.iter().flat_map(|text| text.chars());
+        Self {
+            filter,
+            sources,
+            may_be_address: letters.all(|it| it.is_ascii_hexdigit() || ".:".contains(it)),
+            buffer: String::new(),
+        }
+    }
+
+    /// Fills `matches` with one flag per row of the name, telling whether the row passes the
+    /// filter.
+    pub(crate) fn match_rows(&mut self, name: &[u8], rows: &NameRows<'_>, matches: &mut Vec<bool>) {
+        matches.clear();
+        let filter = self.filter;
+        if filter.is_forward_only && is_reverse(name) {
+            return;
+        }
+        if self.sources.is_empty() && filter.rtype.is_none() {
+            return matches.resize(rows.count(), true);
+        }
+        let name_has_text = filter
+            .text
+            .as_ref()
+            .is_none_or(|text| dotted(name, &mut self.buffer).contains(text));
+        matches.extend(rows.values().map(|(source, value)| {
+            let source = self
+                .sources
+                .get(source)
+                .copied()
+                .unwrap_or(SourceMatch::Undecided);
+            let is_its_type = |wanted: &str| value.rtype().mnemonic() == Some(wanted);
+            source != SourceMatch::OtherHost
+                && filter.rtype.as_deref().is_none_or(is_its_type)
+                && (name_has_text || source == SourceMatch::HasText || self.has_text(&value))
+        }));
+    }
+
+    /// Returns whether a record's value contains the search text.
+    fn has_text(&mut self, value: &Rdata) -> bool {
+        let text = self.filter.text.as_deref().unwrap_or_default();
+        self.buffer.clear();
+        let written = match value {
+            Rdata::Cname(name) | Rdata::Ptr(name) => {
+                return dotted(name.as_wire(), &mut self.buffer).contains(text);
+            }
+            _ if !self.may_be_address => return false,
+            Rdata::A(address) => write!(self.buffer, "{address}"),
+            Rdata::Aaaa(address) => write!(self.buffer, "{address}"),
+        };
+        written.is_ok() && self.buffer.contains(text)
+    }
+}
+
+/// Returns the names that are similar to `name`, and whether any name exists below its parent.
+pub(crate) fn similar_names(name: &Name, listing: &RowListing) -> (Vec<(String, bool)>, bool) {
+    let text = display_name(name);
+    let parent = name.parent().filter(|parent| !parent.is_root());
+    let (mut close, mut has_siblings) = (SimilarNames::new(&text), false);
+    let mut buffer = String::new();
+    listing.for_each(|other, _| {
+        has_siblings |= parent
+            .as_ref()
+            .is_some_and(|it| other.ends_with(it.as_wire()));
+        if !is_reverse(other) && !other.starts_with(b"\x01*") {
+            close.offer(dotted(other, &mut buffer).trim_end_matches('.'));
+        }
+    });
+    (close.finish(), has_siblings)
+}
+
+/// Writes a name in wire form into a buffer, as [`Name`] displays it.
+fn dotted<'b>(name: &[u8], buffer: &'b mut String) -> &'b str {
+    buffer.clear();
+    let is_plain = |octet: &u8| matches!(octet, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
+    let mut rest = name;
+    while let [length @ 1..=63, tail @ ..] = rest
+        && let Some((label, next)) = tail.split_at_checked(usize::from(*length))
+        && label.iter().all(is_plain)
+        && let Ok(label) = str::from_utf8(label)
+    {
+        buffer.push_str(label);
+        buffer.push('.');
+        rest = next;
+    }
+    if rest.len() > 1
+        && let Ok(rest) = Name::from_wire(rest)
+    {
+        // Writing to a string does not fail.
+        let _ = write!(buffer, "{rest}");
+    }
+    buffer
+}

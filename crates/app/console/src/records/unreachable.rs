@@ -1,0 +1,209 @@
+//! Reports names of containers and pools that no query can get.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_problems::Problem;
+use portolan_problems::ProblemKind;
+use portolan_problems::ProblemReporter;
+use portolan_proto::Name;
+use portolan_proto::Rdata;
+use portolan_table::RecordSource;
+use portolan_table::RowExplanation;
+use portolan_table::RowListing;
+use portolan_table::TableSnapshot;
+use portolan_table::writer::TableObserver;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use tokio::time::sleep;
+use tokio::time::timeout;
+
+use super::hidden::EARLIER_STAGE;
+use super::hidden::NOT_ASKED;
+use super::hidden::RowsOfName;
+use crate::ConsoleHandles;
+use crate::active::ConfigLayout;
+use crate::active::block::ActiveBlock;
+use crate::text::display_name;
+
+const UNREACHABLE_NAME: ProblemKind = ProblemKind::notice("unreachable_name");
+
+/// The time that the table must stay unchanged before a check. Server blocks that read the same
+/// engine learn of a container at slightly different times.
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
+
+/// The maximum time to wait for a quiet period before checking anyway.
+const MAX_DELAY: Duration = Duration::from_secs(10);
+
+/// The pause after a check, as a multiple of its duration. This limits the CPU time to 1 %.
+const PAUSE_FACTOR: u32 = 100;
+
+const MAX_PAUSE: Duration = Duration::from_mins(1);
+
+/// The maximum number of names that are reported.
+const MAX_NAMES: usize = 100;
+
+struct ChangeNotifier(Arc<Notify>);
+
+impl TableObserver for ChangeNotifier {
+    fn on_table_change(&self) {
+        self.0.notify_one();
+    }
+}
+
+/// Checks the names after each change of the table or the configuration. Never returns.
+pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
+    let (reporter, changed) = (ProblemReporter::new(), handles.active_config.replaced());
+    let follower = Arc::new(ChangeNotifier(Arc::clone(&changed)));
+    let weak = Arc::<ChangeNotifier>::downgrade(&follower);
+    handles.builder.add_observer(weak).await;
+    loop {
+        changed.notified().await;
+        let quiet = async { while timeout(QUIET_PERIOD, changed.notified()).await.is_ok() {} };
+        if timeout(MAX_DELAY, quiet).await.is_err() {
+            // The last change may be incomplete, so another check has to follow.
+            changed.notify_one();
+        }
+        let began = Instant::now();
+        reporter.replace(UNREACHABLE_NAME, check(&handles).await.unwrap_or_default());
+        sleep((began.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
+    }
+}
+
+async fn check(handles: &ConsoleHandles) -> Option<Vec<Problem>> {
+    let layout = Arc::clone(&handles.active_config.load());
+    if !layout.has_docker()
+        && layout
+            .sources
+            .iter()
+            .all(|it| it.inspector.pools().is_none())
+    {
+        return None;
+    }
+    let listing = handles.builder.list_rows().await?;
+    let snapshot = handles.server.table().load_full();
+    let found = tokio::task::spawn_blocking(move || problems(&listing, &snapshot, &layout));
+    found.await.ok()
+}
+
+fn problems(listing: &RowListing, snapshot: &TableSnapshot, layout: &ConfigLayout) -> Vec<Problem> {
+    let sources = listing.sources();
+    let checked: Vec<bool> = sources.map(|it| it.is_some_and(is_checked)).collect();
+    let (mut names, mut alias_targets) = (BTreeMap::new(), BTreeSet::new());
+    listing.for_each(|wire, rows| {
+        let mut is_wanted = false;
+        for (source, rdata) in rows.values() {
+            is_wanted |= checked.get(source) == Some(&true) && !matches!(rdata, Rdata::Ptr(_));
+            if let Rdata::Cname(target) = rdata {
+                alias_targets.insert(target);
+            }
+        }
+        if is_wanted && let Ok(name) = Name::from_wire(wire) {
+            names.insert(name, rows.explain());
+        }
+    });
+    // An alias leads to its target even if no query for the target reaches the block.
+    let names = names
+        .iter()
+        .filter(|(name, _)| !alias_targets.contains(*name));
+    let found = names.filter_map(|(owner, all)| {
+        let rows = RowsOfName {
+            snapshot,
+            owner,
+            all,
+        };
+        problem(rows, layout)
+    });
+    found.take(MAX_NAMES).collect()
+}
+
+fn is_checked(source: &RecordSource) -> bool {
+    matches!(
+        source,
+        RecordSource::Container { .. } | RecordSource::Service { .. } | RecordSource::Pool(_)
+    )
+}
+
+/// Returns the problem of a name, unless it is answered or has another use.
+fn problem(rows: RowsOfName<'_>, layout: &ConfigLayout) -> Option<Problem> {
+    let mut found = None;
+    // Rows that their own layer hides, such as targets that are down, are reported elsewhere.
+    let visible = || rows.all.iter().filter(|row| row.hidden.is_none());
+    for row in visible().filter(|row| is_checked(&row.source)) {
+        let is_pool = matches!(row.source, RecordSource::Pool(_));
+        let reason = rows.for_all_blocks(layout, row)?;
+        for block in layout
+            .blocks
+            .iter()
+            .filter(|block| block.has_layer(row.layer))
+        {
+            if block.publishes || block.shares && !is_pool {
+                return None;
+            }
+            found = Some(match reason {
+                // If the query does come to the block, `rewrite` replaces the name on purpose.
+                NOT_ASKED if !block.is_routed(rows.owner, row.rdata.rtype()) => {
+                    not_asked(rows.owner, row, block, layout)
+                }
+                EARLIER_STAGE if is_pool => hidden_pool(rows.owner, block),
+                _ => return None,
+            });
+        }
+    }
+    // Another source may override a container's name on purpose. A pool has no other use.
+    let has_pool = visible().any(|row| matches!(row.source, RecordSource::Pool(_)));
+    found.filter(|_| has_pool || visible().all(|row| rows.for_all_blocks(layout, row).is_some()))
+}
+
+fn not_asked(
+    owner: &Name,
+    row: &RowExplanation,
+    block: &ActiveBlock,
+    layout: &ConfigLayout,
+) -> Problem {
+    let (name, own) = (display_name(owner), &block.written);
+    let (plugin, source) = match &row.source {
+        RecordSource::Container { name, .. } => ("docker-cluster", format!("Container {name}")),
+        RecordSource::Service { name, .. } => ("docker-cluster", format!("Service {name}")),
+        _ => ("pool", "A pool".to_owned()),
+    };
+    let mut blocks = layout.blocks.iter();
+    let (cause, remedy) = match blocks.find(|it| it.is_routed(owner, row.rdata.rtype())) {
+        Some(ActiveBlock { written, .. }) => (
+            format!("the block at {written} gets the queries for it"),
+            format!(
+                "Serve the name from the server block at {written}, for example with {plugin}, \
+                 or change the name."
+            ),
+        ),
+        None => (
+            "no block has a zone that contains it".to_owned(),
+            format!("Add the zone of {name} to the server block at {own}, or change the name."),
+        ),
+    };
+    let title = format!("No query reaches the name {name}.");
+    Problem::new(UNREACHABLE_NAME, &name, title)
+        .with_detail(format!(
+            "{source} has the name in the server block at {own}, but {cause}."
+        ))
+        .with_remedy(remedy)
+        .with_plugin(plugin)
+        .with_zone(owner)
+}
+
+fn hidden_pool(owner: &Name, block: &ActiveBlock) -> Problem {
+    let (name, written) = (display_name(owner), &block.written);
+    let title = format!("No query for {name} reaches its pool.");
+    Problem::new(UNREACHABLE_NAME, &name, title)
+        .with_detail(format!(
+            "An earlier directive of the server block at {written}, such as hosts, answers first."
+        ))
+        .with_remedy(
+            "Remove the other record, or remove the name from the pool. \
+             portolan explain shows where the answer comes from.",
+        )
+        .with_plugin("pool")
+        .with_zone(owner)
+}

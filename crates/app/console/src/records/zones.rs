@@ -1,0 +1,172 @@
+//! Adds the zones' own records to the list of all records.
+
+use std::cell::LazyCell;
+use std::hash::DefaultHasher;
+use std::hash::Hash as _;
+use std::hash::Hasher as _;
+use std::sync::Arc;
+
+use portolan_proto::Name;
+use portolan_proto::RrsetRef;
+use portolan_proto::Rtype;
+use portolan_table::is_reverse;
+use portolan_zone::Zone;
+use portolan_zone::value_text;
+
+use super::filter::RecordFilter;
+use super::filter::RecordPageBuilder;
+use super::hidden;
+use super::hidden::EARLIER_STAGE;
+use crate::active::ConfigLayout;
+use crate::active::block::ActiveBlock;
+use crate::api::RecordItem;
+use crate::api::RecordOwner;
+use crate::text::display_name;
+
+/// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears
+/// once.
+pub(crate) struct ZoneRecords<'l>(Vec<ListedZone<'l>>);
+
+/// A loaded zone and the blocks that serve it.
+struct ListedZone<'l> {
+    blocks: Vec<&'l ActiveBlock>,
+    /// The directive that provides the zone.
+    plugin: &'static str,
+    /// The location of the directive, which distinguishes views of the same zone.
+    written: Option<String>,
+    /// The zone as the directive provides it, before other sources are merged in.
+    own: Arc<Zone>,
+    /// The merged zone that queries are answered from.
+    served: Arc<Zone>,
+}
+
+impl<'l> ZoneRecords<'l> {
+    /// Takes a snapshot of the loaded zones.
+    pub(crate) fn new(layout: &'l ConfigLayout) -> Self {
+        let listed = layout.blocks.iter().flat_map(|block| {
+            block.zones.all().into_iter().filter_map(move |zone| {
+                Some(ListedZone {
+                    blocks: vec![block],
+                    plugin: zone.plugin,
+                    written: block.zone_location(&zone),
+                    own: zone.own?,
+                    served: zone.content.ok()?,
+                })
+            })
+        });
+        let mut listed: Vec<ListedZone<'l>> = listed.collect();
+        listed.sort_by_cached_key(ListedZone::identity);
+        listed.dedup_by(|later, first| {
+            let is_same = later.identity() == first.identity();
+            if is_same {
+                first.blocks.append(&mut later.blocks);
+            }
+            is_same
+        });
+        Self(listed)
+    }
+
+    /// Returns a hash that changes whenever any record changes.
+    pub(crate) fn digest(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        for zone in &self.0 {
+            (zone.identity(), zone.served.soa().serial).hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
+    /// Offers the records that match `filter` to `page`. `host` is the name of this host.
+    pub(crate) fn offer(
+        &self,
+        page: &mut RecordPageBuilder<'_>,
+        filter: &RecordFilter,
+        host: &str,
+    ) {
+        let is_other = |wanted: &String| !wanted.eq_ignore_ascii_case(host);
+        if filter.host.as_ref().is_some_and(is_other) {
+            return;
+        }
+        for zone in &self.0 {
+            zone.offer(page, filter, host);
+        }
+    }
+}
+
+impl ListedZone<'_> {
+    /// Returns a key that is equal for zones with the same apex and content.
+    fn identity(&self) -> (Name, u64, u64) {
+        (
+            self.own.apex().clone(),
+            self.own.digest(),
+            self.served.digest(),
+        )
+    }
+
+    /// Offers the zone's records that match `filter` to `page`.
+    fn offer(&self, page: &mut RecordPageBuilder<'_>, filter: &RecordFilter, host: &str) {
+        let owner = RecordOwner {
+            kind: "zone".to_owned(),
+            name: Some(display_name(self.own.apex())),
+            file: self.written.clone(),
+            host: host.to_owned(),
+            here: true,
+            ..RecordOwner::default()
+        };
+        let text = filter.text.as_deref();
+        let text = text.filter(|text| !owner.phrase().to_lowercase().contains(text));
+        for (name, set) in self.own.rrsets() {
+            let rtype = set.rtype();
+            if filter.is_forward_only && is_reverse(name.as_wire())
+                || filter
+                    .rtype
+                    .as_ref()
+                    .is_some_and(|it| *it != rtype.to_string())
+            {
+                continue;
+            }
+            let (set, is_replaced) = self.listed_rrset(&name, set);
+            // Most records are not on the page, and need no state.
+            let reason = LazyCell::new(|| match is_replaced {
+                true => Some(EARLIER_STAGE),
+                false => hidden::of_zone_record(&self.blocks, self.own.apex(), &name, rtype),
+            });
+            let state = || if reason.is_some() { "hidden" } else { "served" };
+            if filter
+                .state
+                .as_ref()
+                .is_some_and(|wanted| wanted != state())
+            {
+                continue;
+            }
+            let text = text.filter(|text| !name.to_string().contains(text));
+            let has_text = |rdata: &&[u8]| {
+                text.is_none_or(|text| value_text(rtype, rdata).to_lowercase().contains(text))
+            };
+            let taken = || set.rdata().filter(has_text);
+            let row = |rdata| RecordItem {
+                name: name.to_string(),
+                rtype: rtype.to_string(),
+                value: value_text(rtype, rdata),
+                ttl: set.ttl(),
+                stage: self.plugin.to_owned(),
+                state: state().to_owned(),
+                reason: reason.map(str::to_owned),
+                owner: owner.clone(),
+            };
+            page.offer(name.as_wire(), taken().count(), || {
+                taken().map(row).collect()
+            });
+        }
+    }
+
+    /// Returns one of the zone's own RRsets as it should be listed, and whether an earlier stage
+    /// has replaced it.
+    fn listed_rrset<'z>(&'z self, name: &Name, set: RrsetRef<'z>) -> (RrsetRef<'z>, bool) {
+        match self.served.rrset(name, set.rtype()) {
+            // List the SOA with the serial that is actually served.
+            Some(served) if set.rtype() == Rtype::SOA => (served, false),
+            Some(served) => (set, !served.rdata().eq(set.rdata())),
+            None => (set, true),
+        }
+    }
+}

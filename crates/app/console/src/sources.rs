@@ -1,0 +1,123 @@
+//! The API's list of name sources: Docker engines, files and the configuration. Cluster members
+//! have their own list.
+
+pub(crate) mod kubernetes;
+pub(crate) mod zones;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
+
+use crate::Console;
+use crate::api::SourceItem;
+use crate::http::list::ListPage;
+use crate::http::parameters;
+use crate::http::parameters::ParameterError;
+use crate::text::format_timestamp;
+
+/// The kind and name that identify a source.
+type SourceKey = (&'static str, Arc<str>);
+
+impl Console {
+    /// Returns the requested page of sources.
+    pub(crate) async fn sources(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<SourceItem>, ParameterError> {
+        let page = parameters::pagination(query)?;
+        let (name_counts, _) = self.0.builder.counts().await;
+        let mut items = self.all_sources(&name_counts);
+        let layout = Arc::clone(&self.0.active_config.load());
+        let zones = tokio::task::spawn_blocking(move || zones::sources(&layout));
+        items.extend(zones.await.unwrap_or_default());
+        let list = ListPage::paginate(items, &page, |source| {
+            format!("{} {}", source.kind, source.name)
+        });
+        list.ok_or_else(parameters::stale_cursor)
+    }
+
+    /// Returns all sources except zones: engines first, then files and the configuration itself.
+    pub(crate) fn all_sources(&self, name_counts: &NameCounts) -> Vec<SourceItem> {
+        let layout = self.0.active_config.load();
+        let mut names = names_by_source(name_counts);
+        let mut items: Vec<SourceItem> = Vec::new();
+        for engine in layout.engines() {
+            let away = *engine.unreachable_since.borrow();
+            let name = engine.name.to_string();
+            if items.iter().any(|item| item.name == name) {
+                continue;
+            }
+            items.push(SourceItem {
+                kind: DOCKER.to_owned(),
+                state: if away.is_some() { "away" } else { "connected" }.to_owned(),
+                names: names
+                    .remove(&(DOCKER, Arc::clone(&engine.name)))
+                    .unwrap_or(0),
+                since: away.map(format_timestamp),
+                problem: away.map(|_| "does not answer".to_owned()),
+                name,
+            });
+        }
+        items.extend(kubernetes::sources(&layout, name_counts));
+        // The containers of an engine that is no longer watched are about to be removed.
+        names.retain(|(kind, _), _| *kind != DOCKER);
+        // Also list files that provide no names.
+        let [bad_lines] = &self.series(&[BAD_LINES]);
+        for (file, _) in bad_lines {
+            if file != INLINE {
+                names.entry(("hosts", file.as_str().into())).or_insert(0);
+            }
+        }
+        let broken = layout.broken_files();
+        for file in &broken {
+            names.entry(("traefik", Arc::clone(file))).or_insert(0);
+        }
+        items.extend(names.into_iter().map(|((kind, name), names)| {
+            let file = if kind == "config" { INLINE } else { &*name };
+            let mut bad = bad_lines
+                .iter()
+                .filter(|(it, lines)| it == file && *lines > 0);
+            let bad = bad.next().map(|(_, lines)| match lines {
+                1 => "1 invalid line is ignored".to_owned(),
+                _ => format!("{lines} invalid lines are ignored"),
+            });
+            SourceItem {
+                kind: kind.to_owned(),
+                name: name.to_string(),
+                state: "read".to_owned(),
+                names,
+                since: None,
+                problem: bad
+                    .or_else(|| broken.contains(&name).then(|| "cannot be read".to_owned())),
+            }
+        }));
+        items
+    }
+}
+
+/// Counts the names of each local source. Cluster members and Kubernetes clusters are left out.
+fn names_by_source(name_counts: &NameCounts) -> BTreeMap<SourceKey, usize> {
+    let mut names: BTreeMap<SourceKey, usize> = BTreeMap::new();
+    for (origin, count) in &name_counts.origins {
+        let key = match origin {
+            SourceGroup::Engine(endpoint) => (DOCKER, Arc::clone(endpoint)),
+            SourceGroup::HostsFile(path) => ("hosts", Arc::clone(path)),
+            SourceGroup::TraefikFile(path) => ("traefik", Arc::clone(path)),
+            SourceGroup::Member(_) | SourceGroup::Kubernetes(_) => continue,
+            SourceGroup::Inline => ("config", "the configuration".into()),
+        };
+        *names.entry(key).or_default() += count;
+    }
+    names
+}
+
+/// The source kind of Docker engines.
+const DOCKER: &str = "docker";
+
+/// The metric that counts the ignored lines of each hosts file.
+pub(crate) const BAD_LINES: &str = "portolan_hosts_bad_lines";
+
+/// The file label that `BAD_LINES` uses for entries written in the configuration.
+const INLINE: &str = "inline";

@@ -1,0 +1,79 @@
+//! The state of the Kubernetes clusters that names come from.
+
+use std::sync::Arc;
+
+use portolan_kubernetes::KubernetesHandle;
+use portolan_kubernetes::KubernetesSourceError;
+use portolan_table::NameCounts;
+use portolan_table::SourceGroup;
+
+use crate::active::ConfigLayout;
+use crate::api::SourceItem;
+use crate::explain::facts::KubernetesFailure;
+
+/// Returns the errors that prevent watching the Kubernetes clusters, without duplicates.
+fn source_errors(layout: &ConfigLayout) -> Vec<KubernetesFailure> {
+    let mut all: Vec<KubernetesFailure> = Vec::new();
+    for error in handles(layout).flat_map(|it| errors_of(it)) {
+        if !all
+            .iter()
+            .any(|it| it.cluster == error.cluster && it.forbidden == error.forbidden)
+        {
+            all.push(error);
+        }
+    }
+    all
+}
+
+/// Returns a source list entry for each Kubernetes cluster.
+pub(crate) fn sources(layout: &ConfigLayout, name_counts: &NameCounts) -> Vec<SourceItem> {
+    let (errors, mut items) = (source_errors(layout), Vec::<SourceItem>::new());
+    for cluster in handles(layout).map(|it| it.cluster()) {
+        if items.iter().any(|it| *it.name == **cluster) {
+            continue;
+        }
+        let error = errors.iter().find(|it| *it.cluster == **cluster);
+        let (state, problem) = match error.map(|it| it.forbidden) {
+            None => ("connected", None),
+            Some(Some(kind)) => ("connected", Some(format!("forbids listing {kind}"))),
+            Some(None) => ("away", Some("does not answer".to_owned())),
+        };
+        let names = name_counts
+            .origins
+            .get(&SourceGroup::Kubernetes(Arc::clone(cluster)));
+        items.push(SourceItem {
+            kind: "kubernetes".to_owned(),
+            name: cluster.to_string(),
+            state: state.to_owned(),
+            names: names.copied().unwrap_or(0),
+            since: None,
+            problem,
+        });
+    }
+    items
+}
+
+/// Returns the source handles of all `k8s_gateway` directives.
+pub(crate) fn handles(layout: &ConfigLayout) -> impl Iterator<Item = &Arc<KubernetesHandle>> {
+    layout
+        .sources
+        .iter()
+        .filter_map(|it| it.inspector.kubernetes())
+}
+
+/// Returns the errors that prevent one source from watching its cluster.
+pub(crate) fn errors_of(handle: &KubernetesHandle) -> impl Iterator<Item = KubernetesFailure> {
+    handle.errors().into_iter().map(|source_error| {
+        let (forbidden, detail) = match source_error {
+            KubernetesSourceError::Unreachable(error, hint) => {
+                (None, format!("{hint} ({error:.160})"))
+            }
+            KubernetesSourceError::Forbidden(kind) => (Some(kind.name()), kind.rule()),
+        };
+        KubernetesFailure {
+            cluster: handle.cluster().to_string(),
+            forbidden,
+            detail,
+        }
+    })
+}

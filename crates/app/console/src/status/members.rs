@@ -1,0 +1,56 @@
+//! The API's list of cluster members, in the same form as `/members`.
+
+use std::time::SystemTime;
+
+use portolan_cluster::MemberStatus;
+use portolan_table::MAX_NAME_CHANGES;
+use portolan_table::RecordSource;
+use portolan_table::change_history::ChangeLogEntry;
+
+use crate::Console;
+use crate::ConsoleHandles;
+use crate::http::list::ListPage;
+use crate::http::parameters;
+use crate::http::parameters::ParameterError;
+use crate::text::is_forward_name;
+
+impl Console {
+    /// Returns the requested page of cluster members.
+    pub(crate) fn members(&self, query: &str) -> Result<ListPage<MemberStatus>, ParameterError> {
+        let page = parameters::pagination(query)?;
+        let members = self.0.clusters.members();
+        let list = ListPage::paginate(members, &page, |member| member.id.clone());
+        list.ok_or_else(parameters::stale_cursor)
+    }
+
+    /// Returns how many forward names of a member were most recently removed, and when. Returns
+    /// `None` if the change log no longer covers the whole removal.
+    pub(crate) fn withdrawn(&self, id: &str) -> Option<(usize, SystemTime)> {
+        let of_member = |entry: &ChangeLogEntry| match &entry.change.source {
+            RecordSource::Remote { member, .. } => **member == *id,
+            _ => false,
+        };
+        let changes = self.0.builder.change_log().last(usize::MAX);
+        // The member may have lost more names than the change log holds.
+        let oldest = changes.get(MAX_NAME_CHANGES - 1);
+        if oldest.is_some_and(|entry| of_member(entry) && !entry.change.is_added) {
+            return None;
+        }
+        let changes = changes.into_iter();
+        let changes =
+            changes.filter(|entry| of_member(entry) && is_forward_name(&entry.change.name));
+        let gone: Vec<ChangeLogEntry> =
+            changes.take_while(|entry| !entry.change.is_added).collect();
+        Some((gone.len(), gone.first()?.time))
+    }
+}
+
+/// Returns whether `source` belongs to a cluster member that is not alive.
+pub(crate) fn is_member_unreachable(handles: &ConsoleHandles, source: &RecordSource) -> bool {
+    let RecordSource::Remote { member, .. } = source else {
+        return false;
+    };
+    let members = handles.clusters.members();
+    let mut members = members.iter();
+    !members.any(|it| *it.id == **member && matches!(&*it.state, "self" | "alive"))
+}

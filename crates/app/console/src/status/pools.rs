@@ -1,0 +1,105 @@
+//! Pools and health checks in the API.
+
+pub(crate) mod item;
+
+use portolan_docker::FailingCheck;
+use portolan_pool::PoolStatus;
+
+use self::item::PoolHostItem;
+use self::item::PoolItem;
+use self::item::PoolTargetItem;
+use crate::Console;
+use crate::active::ConfigLayout;
+use crate::http::list::ListPage;
+use crate::http::parameters;
+use crate::http::parameters::ParameterError;
+
+impl Console {
+    /// Returns the requested page of pools.
+    pub(crate) fn pools(&self, query: &str) -> Result<ListPage<PoolItem>, ParameterError> {
+        // Pools in different blocks may share a name, so the cursor is the index.
+        let all = self.pool_items().enumerate().collect();
+        let list = ListPage::paginate(all, &parameters::pagination(query)?, |(index, _)| {
+            index.to_string()
+        });
+        let ListPage { items, total, next } = list.ok_or_else(parameters::stale_cursor)?;
+        Ok(ListPage {
+            items: items.into_iter().map(|(_, pool)| pool).collect(),
+            total,
+            next,
+        })
+    }
+
+    /// Returns all pools, followed by the containers whose health checks fail.
+    fn pool_items(&self) -> impl Iterator<Item = PoolItem> {
+        let failing = failing_checks(&self.0.active_config.load());
+        let containers: Vec<_> = failing
+            .chunk_by(|one, next| one.source == next.source)
+            .filter_map(container_item)
+            .collect();
+        self.0
+            .pools
+            .statuses()
+            .into_iter()
+            .map(pool_item)
+            .chain(containers)
+    }
+}
+
+/// Converts a pool's status to its API form.
+pub(crate) fn pool_item(pool: PoolStatus) -> PoolItem {
+    let targets = pool
+        .targets
+        .into_iter()
+        .map(|(target, cause)| PoolTargetItem {
+            address: target.address.to_string(),
+            tier: usize::from(target.tier) + 1,
+            state: target.state.as_str().to_owned(),
+            votes_up: target.votes.up.into(),
+            votes_down: target.votes.down.into(),
+            cause,
+        });
+    let hosts = pool.hosts.into_iter().map(|host| PoolHostItem {
+        name: host.name.to_string(),
+        addresses: host.addresses.iter().map(ToString::to_string).collect(),
+        error: host.error,
+    });
+    PoolItem {
+        hosts: hosts.collect(),
+        name: pool.name.to_string(),
+        container: false,
+        addresses: pool.addresses.iter().map(ToString::to_string).collect(),
+        all_down: pool.is_all_down,
+        targets: targets.collect(),
+    }
+}
+
+/// Returns the container health checks that fail on this server.
+pub(crate) fn failing_checks(layout: &ConfigLayout) -> Vec<FailingCheck> {
+    layout
+        .sources
+        .iter()
+        .flat_map(|it| it.inspector.failing_checks())
+        .collect()
+}
+
+/// Converts the failing checks of one container to a pool entry of the API. Returns `None` if
+/// `checks` is empty.
+fn container_item(checks: &[FailingCheck]) -> Option<PoolItem> {
+    let targets = checks.iter().map(|check| PoolTargetItem {
+        address: check.address.to_string(),
+        tier: 1,
+        state: "down".to_owned(),
+        votes_up: 0,
+        votes_down: 1,
+        cause: check.cause(),
+    });
+    Some(PoolItem {
+        name: format!("container {}", checks.first()?.name),
+        container: true,
+        addresses: Vec::new(),
+        all_down: false,
+        hosts: Vec::new(),
+        targets: targets.collect(),
+    })
+}

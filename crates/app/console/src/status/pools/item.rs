@@ -1,0 +1,178 @@
+//! The API types for pools, and their descriptions.
+
+use serde::Deserialize;
+use serde::Serialize;
+
+use crate::text::columns::table;
+use crate::text::join_abridged;
+
+/// A pool, or a container whose health check fails, as listed in the API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolItem {
+    /// The pool's first name, or `container NAME`.
+    pub name: String,
+    /// Whether this is a container. A container lists only the targets that are down, and no
+    /// addresses.
+    #[serde(default)]
+    pub container: bool,
+    /// The addresses that the pool currently answers with.
+    pub addresses: Vec<String>,
+    /// Whether no target is up.
+    pub all_down: bool,
+    /// The targets whose addresses are known.
+    pub targets: Vec<PoolTargetItem>,
+    /// The host names among the targets, except those that are disabled.
+    #[serde(default)]
+    pub hosts: Vec<PoolHostItem>,
+}
+
+/// A host name that is a target of a pool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolHostItem {
+    /// The host name.
+    pub name: String,
+    /// The addresses of the last successful lookup.
+    pub addresses: Vec<String>,
+    /// The error of the latest lookup, if it failed.
+    pub error: Option<String>,
+}
+
+/// One target of a pool and its health, as listed in the API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolTargetItem {
+    /// The target's address.
+    pub address: String,
+    /// The target's tier, starting at 1.
+    pub tier: usize,
+    /// `unknown`, `up`, `down` or `off`.
+    pub state: String,
+    /// The number of cluster members that see the target as up.
+    pub votes_up: usize,
+    /// The number of cluster members that see the target as down.
+    pub votes_down: usize,
+    /// The check that fails on this host, and its error.
+    pub cause: Option<String>,
+}
+
+/// The maximum number of targets named in one sentence.
+pub(crate) const MAX_NAMED: usize = 3;
+
+impl PoolItem {
+    /// Returns whether a target is down or cannot be resolved, or the pool has no address.
+    pub fn is_degraded(&self) -> bool {
+        self.all_down
+            || self.addresses.is_empty()
+            || self.targets.iter().any(|it| it.state == "down")
+            || self.hosts.iter().any(|it| it.error.is_some())
+    }
+
+    /// Returns an address, followed by the host name that it belongs to, if any.
+    fn label(&self, address: &String) -> String {
+        let hosts = self
+            .hosts
+            .iter()
+            .filter(|it| it.addresses.contains(address));
+        match hosts.min_by_key(|it| it.error.is_some()) {
+            Some(host) => format!("{address} ({})", host.name),
+            None => address.clone(),
+        }
+    }
+
+    /// Returns a sentence that lists the unavailable targets and the reasons; empty if there are
+    /// none.
+    pub(crate) fn unavailable_targets(&self) -> String {
+        let with = |state: &'static str| self.targets.iter().filter(move |it| it.state == state);
+        let clauses = with("down").chain(with("off")).filter_map(
+            |PoolTargetItem {
+                 address,
+                 state,
+                 cause,
+                 ..
+             }| match &**state {
+                "down" => Some(format!(
+                    "{address} is down ({})",
+                    cause.as_deref().unwrap_or("reported by other members")
+                )),
+                "off" => Some(format!("{address} is disabled")),
+                _ => None,
+            },
+        );
+        let unresolved = self.hosts.iter().filter_map(|host| {
+            Some(format!(
+                "{} cannot be resolved ({})",
+                host.name,
+                host.error.as_ref()?
+            ))
+        });
+        match &clauses.chain(unresolved).collect::<Vec<_>>()[..] {
+            [] => String::new(),
+            clauses => format!("{}.", join_abridged(clauses, MAX_NAMED)),
+        }
+    }
+}
+
+/// Formats pools as a table with one line per address.
+pub fn show_pools(pools: &[PoolItem]) -> Vec<String> {
+    if pools.is_empty() {
+        return vec!["No pools are configured.".to_owned()];
+    }
+    let mut rows = vec![
+        [
+            "POOL", "ADDRESS", "TIER", "STATE", "SERVED", "VOTES", "CAUSE",
+        ]
+        .map(str::to_owned),
+    ];
+    for pool in pools {
+        rows.extend(pool.targets.iter().map(|it| {
+            [
+                pool.name.clone(),
+                pool.label(&it.address),
+                it.tier.to_string(),
+                it.state.clone(),
+                if pool.container {
+                    "-"
+                } else if pool.addresses.contains(&it.address) {
+                    "yes"
+                } else {
+                    "no"
+                }
+                .to_owned(),
+                format!("{}/{}", it.votes_up, it.votes_up + it.votes_down),
+                it.cause.clone().unwrap_or_default(),
+            ]
+        }));
+        for other in pool
+            .addresses
+            .iter()
+            .filter(|address| pool.targets.iter().all(|it| it.address != **address))
+        {
+            rows.push([&pool.name, other, "-", "-", "yes", "-", "all_down"].map(str::to_owned));
+        }
+        for host in &pool.hosts {
+            let pending = host
+                .addresses
+                .is_empty()
+                .then_some("the lookup is in progress");
+            if let Some(cause) = host.error.as_deref().or(pending) {
+                rows.push(
+                    [&pool.name, &host.name, "-", "unresolved", "-", "-", cause].map(str::to_owned),
+                );
+            }
+        }
+        if pool.targets.is_empty() && !pool.all_down {
+            rows.push(
+                [
+                    &pool.name,
+                    "-",
+                    "-",
+                    "unknown",
+                    "no",
+                    "-",
+                    "no public address",
+                ]
+                .map(str::to_owned),
+            );
+        }
+    }
+    table(&rows)
+}

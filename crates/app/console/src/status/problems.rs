@@ -1,0 +1,113 @@
+//! Reads the problem registry for `status` and `explain`.
+
+pub(crate) mod item;
+
+use portolan_problems::ActiveProblem;
+use portolan_problems::Severity;
+use portolan_proto::Name;
+use portolan_server::QueryTrace;
+
+use self::item::ProblemItem;
+use crate::active::ConfigLayout;
+use crate::api::ExplanationStep;
+use crate::text::format_timestamp;
+
+/// Returns all current problems, worst first.
+pub(crate) fn all(redact: fn(&str) -> String) -> Vec<ProblemItem> {
+    portolan_problems::active()
+        .into_iter()
+        .map(|it| to_api_problem(it, redact))
+        .collect()
+}
+
+/// Returns the problems that can affect a query for `qname` that takes these steps.
+pub(crate) fn affecting(
+    layout: &ConfigLayout,
+    qname: &Name,
+    trace: &QueryTrace,
+    steps: &[ExplanationStep],
+    redact: fn(&str) -> String,
+) -> Vec<ProblemItem> {
+    let mut names = vec![qname, &trace.effective_name];
+    names.extend(&trace.local.aliases);
+    let reached = steps
+        .iter()
+        .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"));
+    let mut reached: Vec<&str> = reached.map(|it| &*it.step).collect();
+    // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
+    if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|kept| kept.is_failure) {
+        reached.push("forward");
+    }
+    // `loadbalance` is not a step, but it orders the addresses of every answer.
+    let block = trace.block.as_ref().and_then(|block| layout.block(block));
+    if block.is_some_and(|block| block.directive_location("loadbalance").is_some()) {
+        reached.push("loadbalance");
+    }
+    let active = portolan_problems::active().into_iter();
+    let related = active.filter(|active| affects(&active.problem, &names, &reached));
+    ProblemItem::abridged(related.map(|it| to_api_problem(it, redact)).collect())
+}
+
+/// Returns whether a problem can affect a query that involves `names` and the `reached` directives.
+fn affects(problem: &portolan_problems::Problem, names: &[&Name], reached: &[&str]) -> bool {
+    let is_reached = problem.plugin.is_some_and(|it| reached.contains(&it));
+    let Some(zone) = &problem.zone else {
+        // A notice is about one item, which is unrelated to most names.
+        return is_reached && problem.kind.severity <= Severity::Warning;
+    };
+    let zone = format!("{}.", zone.strip_prefix("*.").unwrap_or(zone)).parse::<Name>();
+    let is_within = zone.is_ok_and(|zone| names.iter().any(|name| name.is_within(&zone)));
+    // Directives such as `publish` and `transfer` are never a step. A source of names matters also
+    // where it is not reached, because the problem may be the reason for that.
+    is_within && (is_reached || !matches!(problem.plugin, Some("forward" | "cache")))
+}
+
+fn to_api_problem(
+    ActiveProblem { problem, since }: ActiveProblem,
+    redact: fn(&str) -> String,
+) -> ProblemItem {
+    ProblemItem {
+        code: problem.kind.code.to_owned(),
+        severity: problem.kind.severity.as_str().to_owned(),
+        subject: redact(&problem.subject),
+        title: redact(&problem.title),
+        text: redact(&problem.detail),
+        remedy: redact(&problem.remedy),
+        since: Some(format_timestamp(since)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_problems::Problem;
+    use portolan_problems::ProblemKind;
+
+    use super::*;
+
+    const KIND: ProblemKind = ProblemKind {
+        severity: Severity::Warning,
+        code: "test",
+    };
+
+    #[test]
+    fn a_problem_is_related_by_its_directive_or_by_its_zone() {
+        let name: Name = "a.example.org".parse().unwrap();
+        for (plugin, zone, expected) in [
+            ("hosts", None, true),
+            ("forward", None, false),
+            ("forward", Some("example.org"), false),
+            ("publish", None, false),
+            ("publish", Some("a.example.org"), true),
+            ("transfer", Some("."), true),
+            ("pool", Some("*.example.org"), true),
+            ("hosts", Some("example.net"), false),
+        ] {
+            let mut problem = Problem::new(KIND, "", "").with_plugin(plugin);
+            if let Some(zone) = zone {
+                problem = problem.with_zone(&zone);
+            }
+            let found = affects(&problem, &[&name], &["hosts"]);
+            assert_eq!(found, expected, "{plugin} {zone:?}");
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Publishers in the API.
+
+use portolan_proto::Name;
+use portolan_publish::PublicationItem;
+use portolan_publish::ZoneReport;
+use serde_json::Value;
+use serde_json::json;
+
+use crate::Console;
+use crate::http::list::ListPage;
+use crate::http::parameters;
+use crate::http::parameters::ParameterError;
+
+impl Console {
+    /// Returns the requested page of the publishers' zones.
+    pub(crate) fn published(&self, query: &str) -> Result<ListPage<ZoneReport>, ParameterError> {
+        let page = parameters::pagination(query)?;
+        let key = |report: &ZoneReport| format!("{} {}", report.publisher, report.zone);
+        ListPage::paginate(self.0.publishers.zones(), &page, key)
+            .ok_or_else(parameters::stale_cursor)
+    }
+
+    /// Takes over the existing records of the name given in the query string.
+    pub(crate) async fn take_over(
+        &self,
+        query: &str,
+    ) -> Result<ListPage<PublicationItem>, ParameterError> {
+        let (name, only) = takeover_parameters(query)?;
+        let items = self.0.publishers.take_over(&name, only.as_deref()).await;
+        if items.is_empty() {
+            let which = only.map(|it| format!(" called {it:?}")).unwrap_or_default();
+            let detail = format!(
+                "no publisher{which} is configured to publish {name} (see 'portolan publish')"
+            );
+            return Err(ParameterError::new("name", detail));
+        }
+        Ok(ListPage {
+            total: items.len(),
+            items,
+            next: None,
+        })
+    }
+
+    /// Allows the publisher named in the query string to carry out the deletions that it is holding
+    /// back.
+    pub(crate) fn confirm(&self, query: &str) -> Result<Value, ParameterError> {
+        let name = parameters::publisher(query)?;
+        match self.0.publishers.confirm(&name) {
+            true => Ok(json!({ "name": name })),
+            false => Err(ParameterError::new(
+                "name",
+                format!("there is no publisher {name:?}"),
+            )),
+        }
+    }
+}
+
+/// Parses the name to take over and the optional publisher to restrict the takeover to.
+fn takeover_parameters(query: &str) -> Result<(Name, Option<String>), ParameterError> {
+    let (mut name, mut publisher) = (None, None);
+    parameters::for_each_parameter(query, &["name", "publisher"], |key, value| {
+        match key {
+            "name" => name = Some(Name::from_ascii_or_idn(&value).map_err(|it| it.to_string())?),
+            _ => publisher = Some(value),
+        }
+        Ok(())
+    })?;
+    let name = name.ok_or_else(|| ParameterError::new("name", "is missing".to_owned()))?;
+    Ok((name, publisher))
+}

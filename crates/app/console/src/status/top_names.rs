@@ -1,0 +1,27 @@
+//! The most frequently queried names. They are available only on this host, and not as a console
+//! page.
+
+use crate::Console;
+use crate::api::TopName;
+use crate::http::list::ListPage;
+
+impl Console {
+    /// Returns the most frequently queried names since sampling was turned on, in descending order.
+    pub(crate) fn top_names(&self) -> ListPage<TopName> {
+        let most = self.0.server.watch_names(MAX_TOP_NAMES).into_iter();
+        let items: Vec<TopName> = most
+            .map(|(name, count)| TopName {
+                name: name.to_string(),
+                count,
+            })
+            .collect();
+        ListPage {
+            total: items.len(),
+            items,
+            next: None,
+        }
+    }
+}
+
+/// The number of names that `top_names` returns at most.
+const MAX_TOP_NAMES: usize = 10;

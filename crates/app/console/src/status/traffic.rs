@@ -1,0 +1,138 @@
+//! Query statistics for the last ten minutes.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use portolan_problems::ProblemReporter;
+use portolan_server::Families;
+use portolan_server::QueryTotals;
+use tokio::time::Instant;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use super::failures;
+use super::summary::ServerStatus;
+use crate::page::chart::CHART_POINTS;
+use crate::page::chart::ChartSample;
+
+/// The sampling interval, chosen so that the ten-minute chart has one sample per point.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(5_357);
+
+/// The time span that the chart covers.
+pub(crate) const CHART_SPAN: Duration = Duration::from_secs(600);
+
+/// The number of samples that cover about one minute.
+const SAMPLES_PER_MINUTE: usize = 11;
+
+/// A sliding window of query counter samples. Clones share their state.
+#[derive(Clone)]
+pub struct TrafficHistory {
+    /// The counters of blocks with a `prometheus` directive.
+    exported: Families,
+    /// The counters of blocks without a `prometheus` directive.
+    unexported: Families,
+    /// The most recent counter snapshots, oldest first.
+    snapshots: Arc<Mutex<VecDeque<(Instant, QueryTotals)>>>,
+}
+
+impl TrafficHistory {
+    /// Creates an empty history of the queries in blocks with and without `prometheus`.
+    pub fn new(exported: &Families, unexported: &Families) -> Self {
+        Self {
+            exported: exported.clone(),
+            unexported: unexported.clone(),
+            snapshots: Arc::default(),
+        }
+    }
+
+    /// Takes a snapshot every `SAMPLE_INTERVAL` and reports failure rates, until `stop` is
+    /// cancelled.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        let reporter = ProblemReporter::new();
+        let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                () = stop.cancelled() => return,
+                _ = ticks.tick() => {}
+            }
+            let (minute, _) = self.last_minute();
+            failures::report(&reporter, &minute);
+            let snapshot = (Instant::now(), self.totals());
+            let mut snapshots = self.lock();
+            snapshots.push_back(snapshot);
+            if snapshots.len() > CHART_POINTS {
+                snapshots.pop_front();
+            }
+        }
+    }
+
+    /// Returns one chart sample per interval, oldest first.
+    pub(crate) fn samples(&self) -> Vec<ChartSample> {
+        let snapshots = self.lock();
+        let intervals = snapshots.iter().zip(snapshots.iter().skip(1));
+        intervals
+            .map(|((then, before), (now, totals))| sample(&totals.since(before), *now - *then))
+            .collect()
+    }
+
+    /// Returns the query totals of roughly the last minute, and the exact time span that they
+    /// cover.
+    pub(crate) fn last_minute(&self) -> (QueryTotals, Duration) {
+        let totals = self.totals();
+        let snapshots = self.lock();
+        match snapshots.get(snapshots.len().saturating_sub(SAMPLES_PER_MINUTE)) {
+            Some((then, before)) => (totals.since(before), then.elapsed()),
+            None => Default::default(),
+        }
+    }
+
+    /// Fills in the query rate, percentages and latency of `status` from the totals of a time span.
+    pub(crate) fn fill_status(since: &QueryTotals, span: Duration, status: &mut ServerStatus) {
+        if since.all() == 0 || span.is_zero() {
+            return;
+        }
+        let ChartSample {
+            known,
+            cached,
+            failed,
+            rate,
+        } = sample(since, span);
+        let percent = |share: f64| Some((share * 1_000.0).round() / 10.0);
+        status.queries_per_s = Some((rate * 10.0).round() / 10.0);
+        status.known_pct = percent(known);
+        status.cached_pct = percent(cached);
+        status.failed_pct = percent(failed);
+        status.upstream_pct = percent((1.0 - known - cached - failed).max(0.0));
+        status.p99_ms = since.p99().map(|seconds| seconds * 1_000.0);
+    }
+
+    /// Returns the current totals of all blocks.
+    fn totals(&self) -> QueryTotals {
+        self.unexported.added_to(self.exported.totals())
+    }
+
+    /// Locks the snapshots. Poisoning is ignored, because a panic cannot leave them inconsistent.
+    fn lock(&self) -> MutexGuard<'_, VecDeque<(Instant, QueryTotals)>> {
+        self.snapshots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Computes the query rate and the share of each outcome from the totals of a time span.
+fn sample(totals: &QueryTotals, span: Duration) -> ChartSample {
+    let number = |count: u64| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
+    let all = number(totals.all());
+    let share = |count| if all > 0.0 { number(count) / all } else { 0.0 };
+    ChartSample {
+        known: share(totals.known),
+        cached: share(totals.cached),
+        failed: share(totals.failed),
+        rate: all / span.as_secs_f64().max(0.001),
+    }
+}

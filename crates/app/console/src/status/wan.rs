@@ -1,0 +1,117 @@
+//! The response of `/api/v1/wan`, and the esddns-compatible endpoints `/` and `/raw`.
+
+use std::future::ready;
+
+use portolan_table::change_history::now;
+use portolan_telemetry::admin::AdminResponse;
+use portolan_telemetry::admin::AdminRoute;
+use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::RouteAccess;
+use portolan_telemetry::admin::RouteHandler;
+use portolan_telemetry::admin::RouteMethod;
+use portolan_wan::WanMonitor;
+use serde_json::Value;
+use serde_json::json;
+
+use crate::text::format_timestamp;
+
+/// Returns the full state of the public address as JSON.
+pub(crate) fn document(wan: &WanMonitor) -> Value {
+    let [wan4, wan6] = wan.families().map(|family| {
+        let answers = family.answers.iter().map(|answer| {
+            json!({
+                "server": answer.server,
+                "address": answer.address.as_ref().ok().map(ToString::to_string),
+                "error": answer.address.clone().err(),
+                "seconds": answer.took.as_secs_f64(),
+            })
+        });
+        json!({
+            "address": family.address.map(|it| it.to_string()),
+            "pending": family.pending().map(|it| it.to_string()),
+            "since": family.since.map(format_timestamp),
+            "last_round": family.last_round.map(format_timestamp),
+            "quorum": family.has_quorum,
+            "answers": answers.collect::<Value>(),
+        })
+    });
+    json!({ "wan4": wan4, "wan6": wan6 })
+}
+
+/// Returns the esddns-compatible `/raw` route.
+pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::PublicAddress,
+        path: "/raw",
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: None,
+        handler: RouteHandler::new(move |_| ready(AdminResponse::Json(raw(&wan).to_string()))),
+    }
+}
+
+/// Returns the route of `/`, which the liveness probe of esddns requests.
+pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
+    AdminRoute {
+        serves: EndpointKind::PublicAddressPage,
+        path: "/",
+        method: RouteMethod::Get,
+        access: RouteAccess::Anyone,
+        method_hint: None,
+        handler: RouteHandler::new(move |_| ready(AdminResponse::Text(page(&wan)))),
+    }
+}
+
+/// Returns the facts of `/raw` as text.
+fn page(wan: &WanMonitor) -> String {
+    let [family, _] = wan.families();
+    let address = family
+        .address
+        .map_or_else(|| "unknown".to_owned(), |it| it.to_string());
+    let checked = family
+        .last_round
+        .map_or_else(|| "never".to_owned(), format_timestamp);
+    let record = wan.first_record().map_or_else(
+        || "none".to_owned(),
+        |(record, is_in_sync)| {
+            let state = if is_in_sync { "in sync" } else { "out of sync" };
+            format!(
+                "{} {} A {} ({state})",
+                record.name, record.ttl, record.address
+            )
+        },
+    );
+    format!("Public IPv4 address: {address}\nLast check: {checked}\nRecord: {record}\n")
+}
+
+/// Returns the JSON of `/raw`: the IPv4 address and the first record that points to it.
+fn raw(wan: &WanMonitor) -> Value {
+    let [family, _] = wan.families();
+    let (record, is_in_sync) = wan.first_record().unzip();
+    let data = record.map_or_else(
+        || json!({}),
+        |record| {
+            let name = record.name.to_string();
+            let relative = name
+                .strip_suffix(&record.zone.to_string())
+                .unwrap_or(&name)
+                .trim_end_matches('.');
+            json!({
+                "rrset_name": if relative.is_empty() { "@" } else { relative },
+                "rrset_type": "A",
+                "rrset_ttl": record.ttl,
+                "rrset_values": [record.address.to_string()],
+                "rrset_href": "",
+            })
+        },
+    );
+    let address = family
+        .address
+        .map_or_else(|| json!({}), |it| it.to_string().into());
+    let polled = format_timestamp(family.last_round.unwrap_or_else(now)).replace('T', " ");
+    json!({
+        "wan_ip_state": { "usable": family.address.is_some(), "IP": address },
+        "record_state": { "in_sync": is_in_sync == Some(true), "record_data": data },
+        "poll_date": polled.trim_end_matches('Z'),
+    })
+}

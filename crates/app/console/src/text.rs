@@ -1,0 +1,181 @@
+//! Helpers for building sentences, and for formatting names and times.
+
+pub(crate) mod age;
+pub(crate) mod columns;
+pub(crate) mod terminal;
+
+use std::time::Duration;
+use std::time::SystemTime;
+
+use portolan_proto::Name;
+use portolan_table::change_history::now;
+use portolan_table::is_reverse;
+
+use crate::api::RecordItem;
+use crate::api::RecordOwner;
+
+/// Joins items into an English list such as `a, b and c`.
+pub(crate) fn join_list(parts: &[String]) -> String {
+    match parts {
+        [] => String::new(),
+        [one] => one.clone(),
+        [before @ .., last] => format!("{} and {last}", before.join(", ")),
+    }
+}
+
+/// Joins the first `max` items into an English list that ends with the number of omitted ones.
+pub(crate) fn join_abridged(parts: &[String], max: usize) -> String {
+    match parts.len().checked_sub(max) {
+        None | Some(0) => join_list(parts),
+        Some(more) => {
+            let mut listed: Vec<String> = parts.iter().take(max).cloned().collect();
+            listed.push(format!("{more} more"));
+            join_list(&listed)
+        }
+    }
+}
+
+/// Returns a number with its unit, such as `1 name` or `2 names`.
+pub(crate) fn count(count: usize, noun: &str) -> String {
+    match count {
+        1 => format!("1 {noun}"),
+        _ => format!("{count} {noun}s"),
+    }
+}
+
+/// Capitalizes the first character, for the start of a sentence. Paths are unaffected.
+pub(crate) fn capitalize(text: &str) -> String {
+    let mut characters = text.chars();
+    match characters.next() {
+        Some(first) => first.to_uppercase().chain(characters).collect(),
+        None => String::new(),
+    }
+}
+
+/// Returns the last component of a path.
+pub(crate) fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Formats a time for the API: RFC 3339 in UTC, in whole seconds.
+pub(crate) fn format_timestamp(time: SystemTime) -> String {
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+/// Returns the time elapsed since `time`, or zero if it is in the future.
+pub(crate) fn elapsed_since(time: SystemTime) -> Duration {
+    now().duration_since(time).unwrap_or_default()
+}
+
+/// Returns whether `name` is a forward name, that is, neither the root nor a reverse name.
+pub(crate) fn is_forward_name(name: &Name) -> bool {
+    !name.is_root() && !is_reverse(name.as_wire())
+}
+
+/// Formats a name for display, without the trailing dot.
+pub(crate) fn display_name(name: &Name) -> String {
+    if name.is_root() {
+        return ".".to_owned();
+    }
+    let text = name.to_string();
+    text.strip_suffix('.').unwrap_or(&text).to_owned()
+}
+
+impl RecordItem {
+    /// Returns the record's state, followed by the reason if it is hidden.
+    pub(crate) fn state_phrase(&self) -> String {
+        let why = match self.reason.as_deref() {
+            None => return self.state.clone(),
+            Some("beside_other_data") => "the name has other records",
+            Some("several_aliases") => "another alias comes first",
+            Some("earlier_stage") => "another directive comes first",
+            Some("not_asked") => "queries for the name go to another server block",
+            Some("zone_data") => "the zone has its own records",
+            Some("delegated") => "the zone delegates it",
+            Some("signed_zone") => "the zone was signed elsewhere",
+            Some("zone_missing") => "the zone is missing",
+            Some("check_fails") => "its health check fails",
+            Some("no_address") => "it has no address",
+            Some("too_many") => "the record limit is exceeded",
+            Some("down") => "its container is not running",
+            Some(reason) => reason,
+        };
+        format!("{}: {why}", self.state)
+    }
+}
+
+impl RecordOwner {
+    /// Describes the owner, including its host, for use in a sentence.
+    pub fn phrase(&self) -> String {
+        let file = self.file.as_deref().unwrap_or_default();
+        match (&*self.kind, self.line, &self.router) {
+            ("container", ..) => format!("{} on {}", self.short(), self.host_phrase()),
+            ("service", ..) => format!("{} in the swarm of {}", self.short(), self.host_phrase()),
+            ("kubernetes", ..) => format!(
+                "{} ({})",
+                self.name.as_deref().unwrap_or_default(),
+                self.host
+            ),
+            ("pool", ..) => format!("the pool {}", self.name.as_deref().unwrap_or_default()),
+            ("zone", ..) => format!(
+                "the zone {} ({file})",
+                self.name.as_deref().unwrap_or_default()
+            ),
+            ("traefik", _, Some(router)) => format!("router {router} in {}", file_name(file)),
+            ("traefik", ..) => file_name(file).to_owned(),
+            (_, Some(line), _) => format!("line {line} of {file}"),
+            ("config", ..) if file.is_empty() => "the configuration".to_owned(),
+            _ => file.to_owned(),
+        }
+    }
+
+    /// Describes the owner without the host of a container or service.
+    pub(crate) fn short(&self) -> String {
+        match &self.name {
+            Some(name) if self.kind == "container" => format!("container {name}"),
+            Some(name) if self.kind == "service" => format!("service {name}"),
+            _ => self.phrase(),
+        }
+    }
+
+    /// Returns the owner's host name, or "this host".
+    pub(crate) fn host_phrase(&self) -> &str {
+        if self.here { "this host" } else { &self.host }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_of_a_record_is_described_in_words() {
+        let describe = |state: &str, reason: Option<&str>| {
+            let row = RecordItem {
+                name: "a.example.".to_owned(),
+                rtype: "A".to_owned(),
+                value: "192.0.2.1".to_owned(),
+                ttl: 60,
+                stage: "hosts".to_owned(),
+                state: state.to_owned(),
+                reason: reason.map(str::to_owned),
+                owner: RecordOwner::default(),
+            };
+            row.state_phrase()
+        };
+        assert_eq!(describe("served", None), "served");
+        let hidden = describe("hidden", Some("zone_data"));
+        assert_eq!(hidden, "hidden: the zone has its own records");
+        assert_eq!(describe("hidden", Some("newer")), "hidden: newer");
+    }
+
+    #[test]
+    fn lists_are_joined_in_english() {
+        let parts = ["a", "b", "c", "d"].map(str::to_owned);
+        assert_eq!(join_list(&parts[..1]), "a");
+        assert_eq!(join_list(&parts[..2]), "a and b");
+        assert_eq!(join_list(&parts[..3]), "a, b and c");
+        assert_eq!(join_abridged(&parts, 2), "a, b and 2 more");
+        assert_eq!(join_abridged(&parts, 4), "a, b, c and d");
+    }
+}

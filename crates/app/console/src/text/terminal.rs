@@ -1,0 +1,115 @@
+//! Plain-text output for terminals. The caller must escape it before printing.
+
+use super::columns::table;
+use crate::api::Explanation;
+use crate::api::RecordItem;
+use crate::http::list::ListPage;
+use crate::status::summary::ServerStatus;
+
+/// Formats a title with its text as one line, and the remedy as another.
+fn sentences(title: &str, text: &str, remedy: Option<&str>) -> Vec<String> {
+    let mut lines = vec![format!("{title} {text}").trim_end().to_owned()];
+    lines.extend(remedy.map(|remedy| format!("What to do: {remedy}")));
+    lines
+}
+
+/// Formats an explanation as lines of text.
+pub fn show_explanation(explanation: &Explanation) -> Vec<String> {
+    let mut lines = sentences(
+        &explanation.title,
+        &explanation.text,
+        explanation.remedy.as_deref(),
+    );
+    for near in &explanation.near {
+        let label = match &*near.cause {
+            "misspelled" => "Similar name",
+            _ => "Note",
+        };
+        lines.push(format!("{label}: {}", near.text));
+    }
+    for problem in &explanation.problems {
+        let title = format!("Related problem: {}", problem.title);
+        lines.extend(sentences(&title, &problem.text, Some(&problem.remedy)));
+    }
+    for publication in &explanation.publications {
+        lines.extend(sentences(
+            &publication.text,
+            "",
+            publication.remedy.as_deref(),
+        ));
+    }
+    lines.push(String::new());
+    let texts = explanation.steps.iter().flat_map(|step| step.text.lines());
+    let width = texts.map(|line| line.chars().count()).max().unwrap_or(0);
+    for step in &explanation.steps {
+        let marker = match &*step.result {
+            "answers" | "decides" => "*",
+            "passes" => "o",
+            _ => " ",
+        };
+        let written = step.written.as_deref().unwrap_or_default();
+        let mut texts = step.text.lines();
+        let first = texts.next().unwrap_or_default();
+        let line = format!("{marker}  {:<17}  {first:<width$}  {written}", step.step);
+        lines.push(line.trim_end().to_owned());
+        let rest = texts.map(|text| format!("{:22}{text}", ""));
+        lines.extend(rest);
+    }
+    lines
+}
+
+/// Formats records as a table, one line per row.
+pub fn show_records(list: &ListPage<RecordItem>) -> Vec<String> {
+    let head = ["NAME", "TYPE", "VALUE", "TTL", "OWNER", "STATE"].map(str::to_owned);
+    let rows = list.items.iter().map(|row| {
+        [
+            row.name.trim_end_matches('.').to_owned(),
+            row.rtype.clone(),
+            row.value.trim_end_matches('.').to_owned(),
+            row.ttl.to_string(),
+            row.owner.phrase(),
+            row.state_phrase(),
+        ]
+    });
+    let rows: Vec<[String; 6]> = std::iter::once(head).chain(rows).collect();
+    table(&rows)
+}
+
+/// Formats the server's status as lines of text.
+pub fn show_status(status: &ServerStatus) -> Vec<String> {
+    let (worst, others) = status.split_headline();
+    let remedy = worst.map(|problem| &*problem.remedy);
+    let mut lines = sentences(&status.title, &status.text, remedy);
+    for problem in others {
+        lines.push(String::new());
+        let remedy = Some(&*problem.remedy);
+        lines.extend(sentences(&problem.heading(), &problem.text, remedy));
+    }
+    if let Some(unlisted) = status.unlisted() {
+        lines.extend([String::new(), unlisted]);
+    }
+    lines.push(String::new());
+    if let (Some(rate), Some([local, cached, forwarded, failed])) =
+        (status.queries_per_s, status.whole_percentages())
+    {
+        let latency = status
+            .p99_ms
+            .map(|time| format!(", p99 latency {time:.1} ms"));
+        lines.push(format!(
+            "Last minute: {rate:.1} queries/s{}",
+            latency.unwrap_or_default()
+        ));
+        lines.push(format!("{local:.0} % local, {cached:.0} % cached, {forwarded:.0} % forwarded, {failed:.0} % failed"));
+    }
+    // Names of zone files are not counted, so a zero would mislead.
+    let names = match status.names {
+        0 => String::new(),
+        1 => "1 name  ".to_owned(),
+        names => format!("{names} names  "),
+    };
+    lines.push(format!(
+        "{names}Portolan {} on {}",
+        status.version, status.host
+    ));
+    lines
+}
