@@ -1,5 +1,6 @@
 //! The HTTP routes of the console and the API.
 
+pub(crate) mod access;
 mod events;
 pub(crate) mod flush;
 pub(crate) mod list;

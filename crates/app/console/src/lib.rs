@@ -60,6 +60,7 @@ pub use self::api::SecondaryCause;
 pub use self::api::SourceItem;
 pub use self::api::TopName;
 pub use self::api::UpstreamItem;
+pub use self::http::access::ConsoleAccess;
 pub use self::http::flush::ActiveCaches;
 pub use self::http::flush::FlushReport;
 pub use self::http::flush::flush_path;

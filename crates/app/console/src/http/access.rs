@@ -1,0 +1,109 @@
+//! Access control for the console and the API.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use portolan_basic::acl::AclRule;
+use portolan_basic::acl::restricts;
+use portolan_config::AllowFrom;
+use portolan_config::ConsoleToken;
+use portolan_config::ValidatedConfig;
+use portolan_corefile::position::Located;
+use portolan_forward::AllowedClients;
+use portolan_forward::NeighborNetworks;
+use portolan_proto::Name;
+use portolan_server::Server;
+use portolan_server::bind::interfaces;
+use portolan_telemetry::admin::AccessPolicy;
+
+/// The console's access rules from the active configuration. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub struct ConsoleAccess(Arc<ArcSwap<ConsoleAccessRules>>);
+
+/// The rules that decide who may read the console.
+#[derive(Debug, Default)]
+struct ConsoleAccessRules {
+    /// The clients that may read the console.
+    clients: AllowedClients,
+    /// The `acl` rules of each server block. The console shows all names, so it is closed to
+    /// clients that they restrict.
+    acls: Vec<Vec<Located<AclRule>>>,
+    /// The ranges in `allow_from`, which may read the console regardless of `acls`.
+    listed: Vec<ipnet::IpNet>,
+    /// The configured addresses of the host, which a server in a container does not have itself.
+    host_ips: Vec<IpAddr>,
+    /// Additional host names of this server, besides its local names.
+    hosts: Vec<Name>,
+    /// The token that grants access from any address.
+    token: Option<ConsoleToken>,
+}
+
+impl ConsoleAccess {
+    /// Replaces the rules with those of `config`.
+    pub fn replace(&self, config: &ValidatedConfig, neighbors: NeighborNetworks) {
+        let console = config.console.as_ref().map(|console| &console.value);
+        let hosts = config.blocks.iter().flat_map(|block| {
+            let docker = block.docker_cluster.iter().map(|it| &it.docker.host);
+            docker.chain(block.traefik_externals.iter().map(|it| &it.host))
+        });
+        let allowed = console.and_then(|console| console.allow_from.as_ref());
+        let token = console.and_then(|console| console.token.clone());
+        self.0.store(Arc::new(ConsoleAccessRules {
+            clients: AllowedClients::new(allowed, neighbors),
+            acls: config
+                .blocks
+                .iter()
+                .map(|it| it.basic.acl.clone())
+                .collect(),
+            listed: match allowed {
+                Some(AllowFrom::Local(ranges) | AllowFrom::Networks(ranges)) => ranges.clone(),
+                Some(AllowFrom::Any) | None => Vec::new(),
+            },
+            host_ips: hosts.flat_map(|host| host.addresses.clone()).collect(),
+            hosts: console.map_or_else(Vec::new, |console| console.hosts.clone()),
+            token,
+        }));
+    }
+
+    /// Returns the access policy for the admin endpoints. The local names in `server` are accepted
+    /// as host names if they point to this host.
+    pub fn policy(&self, server: &Arc<Server>) -> AccessPolicy {
+        let (networks, names, token) = (self.clone(), self.clone(), self.clone());
+        let (acls, server) = (self.clone(), Arc::clone(server));
+        AccessPolicy {
+            networks: Arc::new(move |client| networks.0.load().clients.contains(client)),
+            is_restricted: Arc::new(move |client| acls.0.load().restricts(client)),
+            names: Arc::new(move |name| {
+                let name = name.parse::<Name>();
+                name.is_ok_and(|name| names.0.load().is_own_host_name(&name, &server))
+            }),
+            token: Arc::new(move || {
+                let rules = token.0.load();
+                rules.token.as_ref().map(|token| Arc::clone(&token.0))
+            }),
+        }
+    }
+}
+
+impl ConsoleAccessRules {
+    fn restricts(&self, client: IpAddr) -> bool {
+        let client = client.to_canonical();
+        !self.listed.iter().any(|range| range.contains(&client))
+            && self.acls.iter().any(|rules| restricts(rules, client))
+    }
+
+    /// Returns whether a name is configured for the console, or is local and points to this host.
+    ///
+    /// Loopback addresses are ignored, because block lists point distrusted names to them.
+    fn is_own_host_name(&self, name: &Name, server: &Server) -> bool {
+        if self.hosts.contains(name) {
+            return true;
+        }
+        let mut addresses = server.table().load().addresses(name.as_wire());
+        addresses.retain(|address| !address.is_loopback() && !address.is_unspecified());
+        let is_own = |address: &IpAddr| addresses.contains(address);
+        self.host_ips.iter().any(is_own)
+            || interfaces().is_ok_and(|all| all.iter().any(|it| is_own(&it.address)))
+    }
+}
