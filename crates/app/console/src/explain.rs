@@ -65,15 +65,15 @@ impl Console {
             );
             return Err(ParameterError::new("type", detail));
         }
-        let gathered = CollectedFacts::collect(&self.0, self.host(), &trace_request, &trace).await;
-        let (found, mut near) = diagnose(&gathered.facts);
-        near.extend(gathered.incomplete_note());
-        near.extend(gathered.facts.dnssec_note());
+        let collected = CollectedFacts::collect(&self.0, self.host(), &trace_request, &trace).await;
+        let (diagnosis, mut near) = diagnose(&collected.facts);
+        near.extend(collected.incomplete_note());
+        near.extend(collected.facts.dnssec_note());
         let records = trace.answers().into_iter().map(|record| {
             let (owner, ttl) = (record.owner, record.ttl);
             format!("{owner} {ttl} IN {} {}", record.rtype, record.value)
         });
-        let steps = steps::steps(&gathered, &trace);
+        let steps = steps::steps(&collected, &trace);
         let explanation = Explanation {
             question: ExplainedQuery {
                 name: name.to_string(),
@@ -84,19 +84,19 @@ impl Console {
             rcode: trace.rcode().map(|rcode| rcode.to_string()),
             records: records.collect(),
             pending: matches!(trace.result, TraceResult::Upstreams),
-            cause: found.cause.to_owned(),
-            title: found.title,
-            text: found.text,
-            remedy: found.remedy,
+            cause: diagnosis.cause.to_owned(),
+            title: diagnosis.title,
+            text: diagnosis.text,
+            remedy: diagnosis.remedy,
             near,
             publications: self
                 .0
                 .publishers
-                .explain(name, &gathered.unpublished_reason),
-            problems: problems::affecting(&gathered.layout, name, &trace, &steps, self.0.redact),
+                .explain(name, &collected.unpublished_reason),
+            problems: problems::affecting(&collected.layout, name, &trace, &steps, self.0.redact),
             steps,
         };
-        let explanation = pools::explain(explanation, &gathered, &trace);
+        let explanation = pools::explain(explanation, &collected, &trace);
         Ok(match self.required_tsig_location(&trace, &trace_request) {
             Some(written) => explanation.unsigned(&written),
             None => explanation,

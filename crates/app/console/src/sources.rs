@@ -44,19 +44,24 @@ impl Console {
         let mut names = names_by_source(name_counts);
         let mut items: Vec<SourceItem> = Vec::new();
         for engine in layout.engines() {
-            let away = *engine.unreachable_since.borrow();
+            let unreachable_since = *engine.unreachable_since.borrow();
             let name = engine.name.to_string();
             if items.iter().any(|item| item.name == name) {
                 continue;
             }
             items.push(SourceItem {
                 kind: DOCKER.to_owned(),
-                state: if away.is_some() { "away" } else { "connected" }.to_owned(),
+                state: if unreachable_since.is_some() {
+                    "away"
+                } else {
+                    "connected"
+                }
+                .to_owned(),
                 names: names
                     .remove(&(DOCKER, Arc::clone(&engine.name)))
                     .unwrap_or(0),
-                since: away.map(format_timestamp),
-                problem: away.map(|_| "does not answer".to_owned()),
+                since: unreachable_since.map(format_timestamp),
+                problem: unreachable_since.map(|_| "does not answer".to_owned()),
                 name,
             });
         }

@@ -48,12 +48,12 @@ impl Console {
         let upstreams = upstreams(&layout).into_iter();
         let upstreams: Vec<UpstreamStatus> = upstreams.map(|(upstream, _)| upstream).collect();
         let has_docker = layout.has_docker();
-        let away = layout
+        let unreachable_since = layout
             .blocks
             .iter()
             .find_map(|block| layout.docker_unreachable_since(block));
         let readiness = handles.readiness.status();
-        let [entries, octets, memory] = &self.series(&[
+        let [entries, bytes, memory] = &self.series(&[
             "coredns_cache_entries",
             "portolan_cache_size_bytes",
             "process_resident_memory_bytes",
@@ -62,7 +62,7 @@ impl Console {
         let unanswered = || upstreams.iter().filter(|it| it.round_trip.is_none());
         let overview = StatusOverview {
             is_stopping: readiness == Readiness::ShuttingDown,
-            is_starting: matches!(readiness, Readiness::Unready(_)) && away.is_none(),
+            is_starting: matches!(readiness, Readiness::Unready(_)) && unreachable_since.is_none(),
             problems: problems::all(handles.redact),
             names: name_counts.names,
             files: origins()
@@ -82,9 +82,13 @@ impl Console {
             has_unanswered_queries: unanswered().any(|it| it.last_failure.is_some()),
             label: layout.label(),
         };
-        let is_away = |member: &&MemberStatus| matches!(&*member.state, "failed" | "silent");
-        let members_away = members.iter().filter(is_away).count();
-        let docker = if away.is_some() { "away" } else { "connected" };
+        let is_unreachable = |member: &&MemberStatus| matches!(&*member.state, "failed" | "silent");
+        let members_away = members.iter().filter(is_unreachable).count();
+        let docker = if unreachable_since.is_some() {
+            "away"
+        } else {
+            "connected"
+        };
         let mut status = ServerStatus {
             version: handles.version.to_owned(),
             host: self.host(),
@@ -99,8 +103,8 @@ impl Console {
             upstreams: upstreams.len(),
             upstreams_down: upstreams.iter().filter(|it| it.fails()).count(),
             cache_entries: sum(entries),
-            cache_bytes: sum(octets),
-            memory_bytes: memory.first().map(|(_, octets)| *octets),
+            cache_bytes: sum(bytes),
+            memory_bytes: memory.first().map(|(_, bytes)| *bytes),
             loaded: layout.loaded.map(format_timestamp),
             ..overview.into_status()
         };

@@ -194,14 +194,14 @@ impl QueryFacts {
             let FormerOwner {
                 owner,
                 ago,
-                is_member_away,
+                is_member_unreachable,
             } = former;
             let had = format!(
                 "{} had this name until {} ago",
                 capitalize(&owner.phrase()),
                 age(*ago)
             );
-            return Some(if *is_member_away {
+            return Some(if *is_member_unreachable {
                 let text = format!("{had}, and {} is unreachable.", owner.host);
                 found("member_away", text)
                     .with_remedy(format!("Check that Portolan is running on {}.", owner.host))
@@ -213,10 +213,11 @@ impl QueryFacts {
             let (cause, text, remedy) = failure.describe();
             return Some(found(cause, text).with_remedy(remedy));
         }
-        if let Some(away) = self.docker_away {
-            let away = age(away);
-            let text =
-                format!("Docker has been unreachable for {away}, so new containers are not seen.");
+        if let Some(duration) = self.docker_unreachable_for {
+            let duration = age(duration);
+            let text = format!(
+                "Docker has been unreachable for {duration}, so new containers are not seen."
+            );
             // The remedy depends on the cause, and comes with the related problem.
             return Some(found("docker_away", text));
         }

@@ -56,7 +56,7 @@ pub(crate) struct QueryFacts {
     /// The source that provided the name until recently.
     pub(crate) former_owner: Option<FormerOwner>,
     /// The time for which Docker has been unreachable, if its containers could provide the name.
-    pub(crate) docker_away: Option<Duration>,
+    pub(crate) docker_unreachable_for: Option<Duration>,
     /// The reason why a Kubernetes cluster that may provide the name is not being watched.
     pub(crate) kubernetes: Option<KubernetesFailure>,
     /// Whether the name fails because the first lists of a Kubernetes cluster are awaited.
@@ -294,7 +294,7 @@ pub(crate) struct FormerOwner {
     /// The time since the name was removed.
     pub(crate) ago: Duration,
     /// Whether the cluster member that hosts the source is unreachable.
-    pub(crate) is_member_away: bool,
+    pub(crate) is_member_unreachable: bool,
 }
 
 /// The facts about the cache entry that answers a query.

@@ -160,12 +160,12 @@ impl Console {
             };
             members.insert(format!("Member {}", member.name), summary);
         }
-        let away = layout
+        let unreachable_since = layout
             .engines()
             .find_map(|engine| *engine.unreachable_since.borrow());
         let own = (here > 0).then(|| {
             let here = count(here, "name");
-            let known = match away {
+            let known = match unreachable_since {
                 Some(time) => format!("{here}, as of {} ago", age(elapsed_since(time))),
                 None => here,
             };

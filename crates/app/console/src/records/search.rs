@@ -117,17 +117,17 @@ impl<'f> RowMatcher<'f> {
 pub(crate) fn similar_names(name: &Name, listing: &RowListing) -> (Vec<(String, bool)>, bool) {
     let text = display_name(name);
     let parent = name.parent().filter(|parent| !parent.is_root());
-    let (mut close, mut has_siblings) = (SimilarNames::new(&text), false);
+    let (mut similar, mut has_siblings) = (SimilarNames::new(&text), false);
     let mut buffer = String::new();
     listing.for_each(|other, _| {
         has_siblings |= parent
             .as_ref()
             .is_some_and(|it| other.ends_with(it.as_wire()));
         if !is_reverse(other) && !other.starts_with(b"\x01*") {
-            close.offer(dotted(other, &mut buffer).trim_end_matches('.'));
+            similar.offer(dotted(other, &mut buffer).trim_end_matches('.'));
         }
     });
-    (close.finish(), has_siblings)
+    (similar.finish(), has_siblings)
 }
 
 /// Writes a name in wire form into a buffer, as [`Name`] displays it.

@@ -56,8 +56,8 @@ impl TableObserver for ChangeNotifier {
 /// Checks the names after each change of the table or the configuration. Never returns.
 pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
     let (reporter, changed) = (ProblemReporter::new(), handles.active_config.replaced());
-    let follower = Arc::new(ChangeNotifier(Arc::clone(&changed)));
-    let weak = Arc::<ChangeNotifier>::downgrade(&follower);
+    let observer = Arc::new(ChangeNotifier(Arc::clone(&changed)));
+    let weak = Arc::<ChangeNotifier>::downgrade(&observer);
     handles.builder.add_observer(weak).await;
     loop {
         changed.notified().await;
@@ -66,9 +66,9 @@ pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
             // The last change may be incomplete, so another check has to follow.
             changed.notify_one();
         }
-        let began = Instant::now();
+        let started = Instant::now();
         reporter.replace(UNREACHABLE_NAME, check(&handles).await.unwrap_or_default());
-        sleep((began.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
+        sleep((started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
     }
 }
 

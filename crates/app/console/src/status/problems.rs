@@ -35,7 +35,7 @@ pub(crate) fn affecting(
         .filter(|it| !matches!(&*it.result, "skipped" | "not_reached"));
     let mut reached: Vec<&str> = reached.map(|it| &*it.step).collect();
     // Upstreams also resolve the target of a local alias, and cause the failures that are cached.
-    if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|kept| kept.is_failure) {
+    if trace.preview.is_some() || trace.cached.as_ref().is_some_and(|entry| entry.is_failure) {
         reached.push("forward");
     }
     // `loadbalance` is not a step, but it orders the addresses of every answer.

@@ -289,11 +289,11 @@ fn the_root_block_is_named_in_a_remedy() {
 
 #[test]
 fn former_owners_unreachable_sources_and_typos_are_explained() {
-    let gone = |owner, is_member_away| QueryFacts {
+    let gone = |owner, is_member_unreachable| QueryFacts {
         former_owner: Some(FormerOwner {
             owner,
             ago: Duration::from_mins(5),
-            is_member_away,
+            is_member_unreachable,
         }),
         ..facts()
     };
@@ -313,7 +313,7 @@ fn former_owners_unreachable_sources_and_typos_are_explained() {
         ),
         (
             QueryFacts {
-                docker_away: Some(Duration::from_mins(5)),
+                docker_unreachable_for: Some(Duration::from_mins(5)),
                 ..facts()
             },
             "docker_away",

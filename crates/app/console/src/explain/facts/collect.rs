@@ -404,17 +404,17 @@ impl FactCollector<'_> {
     /// Returns the containers, file lines and rows that nearly provide the name, each with the
     /// reason why it does not.
     fn near_misses(&self) -> Vec<NearMiss> {
-        let mut suspects = Vec::new();
+        let mut near_misses = Vec::new();
         for (layer, container_match) in &self.source_matches.containers {
             if let Some(why) = self.near_miss_reason(*layer, container_match) {
                 let owner = self.owner_of(container_match);
-                suspects.push(NearMiss { owner, why });
+                near_misses.push(NearMiss { owner, why });
             }
         }
         let is_mine = |layer: LayerId| self.block.is_some_and(|block| block.has_layer(layer));
         for (layer, line) in &self.source_matches.lines {
             if let Some(error) = line.error.clone().filter(|_| is_mine(*layer)) {
-                suspects.push(NearMiss {
+                near_misses.push(NearMiss {
                     owner: self.source_matches.line_owner(*layer, line, self.host),
                     why: NearMissReason::BadLine { error },
                 });
@@ -428,15 +428,15 @@ impl FactCollector<'_> {
                     RecordSource::Container { .. } | RecordSource::Service { .. }
                 );
             if !is_local_container
-                && !suspects.iter().any(|it| it.owner == entry.owner)
+                && !near_misses.iter().any(|it| it.owner == entry.owner)
                 && let Some(why) = self.other_block(entry.row.layer)
             {
                 let owner = entry.owner.clone();
-                suspects.push(NearMiss { owner, why });
+                near_misses.push(NearMiss { owner, why });
             }
         }
-        suspects.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
-        suspects
+        near_misses.sort_by_cached_key(|it| (!it.why.is_in_read_label(), it.why.clone()));
+        near_misses
     }
 
     /// Returns the near-miss reason for a layer that belongs to another server block, or `None` if
@@ -559,16 +559,18 @@ impl FactCollector<'_> {
                 FormerOwner {
                     owner: owner(source, self.host),
                     ago: elapsed_since(entry.time),
-                    is_member_away: is_member_unreachable(self.handles, source),
+                    is_member_unreachable: is_member_unreachable(self.handles, source),
                 }
             });
         let similar = tokio::task::spawn_blocking(move || similar_names(&name, &listing));
-        if let Ok((close, has_siblings)) = similar.await {
-            facts.similar = close;
-            let away = self
+        if let Ok((names, has_siblings)) = similar.await {
+            facts.similar = names;
+            let unreachable_since = self
                 .block
                 .and_then(|block| self.layout.docker_unreachable_since(block));
-            facts.docker_away = away.filter(|_| has_siblings).map(elapsed_since);
+            facts.docker_unreachable_for = unreachable_since
+                .filter(|_| has_siblings)
+                .map(elapsed_since);
         }
     }
 }

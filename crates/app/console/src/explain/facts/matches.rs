@@ -53,7 +53,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 impl SourceMatches {
     /// Searches all sources concurrently. Only those Traefik files are read that provide a row for
     /// the name.
-    pub(crate) async fn search(name: &Name, layout: &ConfigLayout, held: &[AttributedRow]) -> Self {
+    pub(crate) async fn search(name: &Name, layout: &ConfigLayout, rows: &[AttributedRow]) -> Self {
         let mut searches = JoinSet::new();
         for source in &layout.sources {
             let layer = source.layer;
@@ -72,8 +72,8 @@ impl SourceMatches {
                     });
                 }
                 SourceInspector::Traefik(config, _) => {
-                    let files = held.iter().filter_map(|held| match &held.row.source {
-                        RecordSource::TraefikFile(path) if source.owns_layer(held.row.layer) => {
+                    let files = rows.iter().filter_map(|entry| match &entry.row.source {
+                        RecordSource::TraefikFile(path) if source.owns_layer(entry.row.layer) => {
                             Some(path)
                         }
                         _ => None,

@@ -49,7 +49,7 @@ pub(crate) async fn attributed(
     };
     let mut rows = all(&trace.effective_name).await;
     let decider = trace.local.decider;
-    let has_own = rows.iter().any(|held| Some(held.row.layer) == decider);
+    let has_own = rows.iter().any(|entry| Some(entry.row.layer) == decider);
     if trace.local.end.is_none() || has_own {
         return rows;
     }
@@ -57,7 +57,7 @@ pub(crate) async fn attributed(
     while let Some(name) = above {
         if let Some(wildcard) = name.wildcard_child() {
             let found = all(&wildcard).await;
-            if found.iter().any(|held| Some(held.row.layer) == decider) {
+            if found.iter().any(|entry| Some(entry.row.layer) == decider) {
                 rows.extend(found);
                 return rows;
             }
