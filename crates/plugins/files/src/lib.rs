@@ -40,7 +40,6 @@ mod write_watch;
 pub mod zones;
 
 pub use hosts::Hosts;
-pub use hosts::Hosts as HostsConfig;
 pub use hosts::HostsMetrics;
 pub use hosts::HostsTask;
 pub use mounts::is_stale_mount;

@@ -16,7 +16,6 @@ mod routers;
 mod task;
 
 pub use directive::TraefikExternals;
-pub use directive::TraefikExternals as TraefikConfig;
 pub use inputs::EnvVariables;
 pub use inputs::TraefikInputs;
 pub use inputs::process_variables;

@@ -36,7 +36,6 @@ pub use access::ClusterAccessError;
 pub use client::KubernetesClient;
 pub use client::KubernetesClients;
 pub use directive::K8sGateway;
-pub use directive::K8sGateway as KubernetesConfig;
 pub use directive::PLUGIN;
 pub use handle::KubernetesHandle;
 pub use handle::KubernetesSourceError;

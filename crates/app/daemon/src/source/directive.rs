@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
+use portolan_console::SourceInspector;
 use portolan_server::LocalLayer;
 use portolan_server::LookupLog;
 use portolan_table::DesiredState;
@@ -15,7 +16,6 @@ use tokio::sync::watch;
 
 use super::context::SourceContext;
 use super::identity::SourceIdentity;
-use super::inspector::SourceInspector;
 use super::publish_input::PublishInput;
 use crate::network::NetworkMonitor;
 

@@ -10,6 +10,7 @@ use portolan_config as config;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
+use portolan_console::SourceInspector;
 use portolan_docker as docker;
 use portolan_docker::AddressReporter;
 use portolan_docker::AddressRequester;
@@ -31,13 +32,12 @@ use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::inspector::SourceInspector;
 use super::layers::derived;
+use super::lookup;
 use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::clusters;
 use crate::network::NetworkMonitor;
-use crate::translate;
 
 /// The factory for `docker-cluster` sources.
 pub(super) struct DockerClusterDirective {
@@ -123,13 +123,13 @@ impl SourceConfig for DockerSourceConfig {
             layer,
             plugin: PLUGIN,
             zones: vec![Name::root()],
-            fallthrough: translate::fallthrough(directive.fallthrough.as_ref()),
+            fallthrough: lookup::fallthrough(directive.fallthrough.as_ref()),
             fallthrough_unsupported: directive.fallthrough_unsupported,
-            unknown: translate::unknown_action(directive.unknown_action),
+            unknown: directive.unknown_action,
             is_hosts: false,
             is_derived: false,
             negative_ttl: directive.negative_ttl,
-            networks: translate::networks(directive.localise_queries.as_ref(), network.networks()),
+            networks: lookup::networks(directive.localise_queries.as_ref(), network.networks()),
         }
     }
 

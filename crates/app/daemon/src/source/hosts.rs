@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
+use portolan_console::SourceInspector;
 use portolan_files as files;
 use portolan_server::LocalLayer;
 use portolan_table::LayerId;
@@ -17,11 +18,10 @@ use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::inspector::SourceInspector;
+use super::lookup;
 use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
-use crate::translate;
 
 /// The factory for `hosts` sources.
 pub(super) struct HostsDirective {
@@ -73,13 +73,13 @@ impl SourceConfig for HostsSourceConfig {
             layer,
             plugin: self.plugin(),
             zones: directive.zones.clone(),
-            fallthrough: translate::fallthrough(directive.fallthrough.as_ref()),
+            fallthrough: lookup::fallthrough(directive.fallthrough.as_ref()),
             fallthrough_unsupported: directive.fallthrough_unsupported,
-            unknown: translate::unknown_action(directive.unknown_action),
+            unknown: directive.unknown_action,
             is_hosts: true,
             is_derived: false,
             negative_ttl: directive.negative_ttl,
-            networks: translate::networks(directive.localise_queries.as_ref(), network.networks()),
+            networks: lookup::networks(directive.localise_queries.as_ref(), network.networks()),
         }
     }
 

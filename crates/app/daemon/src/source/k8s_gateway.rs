@@ -5,13 +5,14 @@ use std::sync::Arc;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
+use portolan_console::SourceInspector;
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_kubernetes::ClusterAccess;
 use portolan_kubernetes::K8sGateway;
 use portolan_kubernetes::KubernetesClients;
 use portolan_kubernetes::KubernetesSink;
 use portolan_kubernetes::PLUGIN;
 use portolan_server::LocalLayer;
-use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::WildcardDepth;
 use prometheus::Registry;
@@ -23,11 +24,10 @@ use super::directive::SourceDirective;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::inspector::SourceInspector;
+use super::lookup;
 use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
-use crate::translate;
 
 /// The factory for `k8s_gateway` sources, with the API clients that they share.
 pub(super) struct K8sGatewayDirective(Arc<KubernetesClients>);
@@ -86,9 +86,9 @@ impl SourceConfig for GatewaySourceConfig {
             layer,
             plugin: PLUGIN,
             zones: self.directive.zones.clone(),
-            fallthrough: translate::fallthrough(self.directive.fallthrough.as_ref()),
+            fallthrough: lookup::fallthrough(self.directive.fallthrough.as_ref()),
             fallthrough_unsupported: false,
-            unknown: UnknownNameAction::NxDomain,
+            unknown: UnknownAction::NxDomain,
             is_hosts: false,
             is_derived: false,
             negative_ttl: self.directive.negative_ttl,

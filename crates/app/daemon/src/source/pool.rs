@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
+use portolan_console::SourceInspector;
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_pool::PoolSink;
 use portolan_proto::Name;
 use portolan_server::Fallthrough;
 use portolan_server::LocalLayer;
-use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::WildcardDepth;
 use portolan_target::PoolDefinition;
@@ -21,7 +22,6 @@ use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::inspector::SourceInspector;
 use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
@@ -81,7 +81,7 @@ impl SourceConfig for PoolSourceConfig {
                 false => Fallthrough::Within(vec![Name::root()]),
             },
             fallthrough_unsupported: false,
-            unknown: UnknownNameAction::NxDomain,
+            unknown: UnknownAction::NxDomain,
             is_hosts: false,
             is_derived: false,
             negative_ttl: SHORT_TTL,

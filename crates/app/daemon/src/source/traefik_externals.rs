@@ -5,6 +5,8 @@ use std::sync::Arc;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
+use portolan_console::SourceInspector;
+use portolan_corefile::unknown_action::UnknownAction;
 use portolan_docker::AddressRequester;
 use portolan_files::traefik::PLUGIN;
 use portolan_files::traefik::TraefikExternals;
@@ -16,7 +18,6 @@ use portolan_proto::Name;
 use portolan_proto::Rtype;
 use portolan_server::LocalLayer;
 use portolan_server::LookupLog;
-use portolan_server::UnknownNameAction;
 use portolan_table::LayerId;
 use portolan_table::WildcardDepth;
 use prometheus::Registry;
@@ -27,11 +28,10 @@ use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::inspector::SourceInspector;
+use super::lookup;
 use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
-use crate::translate;
 
 /// The factory for `traefik-externals` sources.
 pub(super) struct TraefikExternalsDirective {
@@ -94,9 +94,9 @@ impl SourceConfig for TraefikSourceConfig {
             layer,
             plugin: PLUGIN,
             zones: vec![Name::root()],
-            fallthrough: translate::fallthrough(self.directive.fallthrough.as_ref()),
+            fallthrough: lookup::fallthrough(self.directive.fallthrough.as_ref()),
             fallthrough_unsupported: false,
-            unknown: UnknownNameAction::Drop,
+            unknown: UnknownAction::Drop,
             is_hosts: false,
             is_derived: false,
             negative_ttl: NEGATIVE_TTL,

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use portolan_console::EngineHandle;
 use portolan_docker as docker;
 use portolan_docker::InitialSyncState;
 use tokio::sync::watch;
 
 use super::super::context::SourceContext;
 use super::super::directive::LoadProgress;
-use super::super::inspector::EngineHandle;
 
 /// Watches an engine for the lifetime of the source. If host addresses are detected, also checks
 /// whether they belong to a container.
