@@ -1,8 +1,5 @@
 //! The `docker-cluster` directive, which configures both the `docker` and the `cluster` crate.
 
-use std::ops::Deref;
-use std::ops::DerefMut;
-
 pub use portolan_cluster::ClusterAddress;
 pub use portolan_cluster::ClusterSecret;
 pub use portolan_cluster::directive::ClusterOptions;
@@ -62,20 +59,6 @@ pub struct DockerCluster {
     pub docker: DockerSettings,
     /// The settings for sharing names with other servers.
     pub cluster: ClusterOptions,
-}
-
-impl Deref for DockerCluster {
-    type Target = DockerSettings;
-
-    fn deref(&self) -> &DockerSettings {
-        &self.docker
-    }
-}
-
-impl DerefMut for DockerCluster {
-    fn deref_mut(&mut self) -> &mut DockerSettings {
-        &mut self.docker
-    }
 }
 
 /// Parses the occurrences of `docker-cluster`, whose properties are combined.
