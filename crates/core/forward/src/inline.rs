@@ -4,8 +4,8 @@
 //! and without another thread. It sends only simple queries and accepts only final answers. It
 //! makes no decisions of its own: the choice of upstream, the validation of responses and caching
 //! use the same code as the query runtime. Other queries are not started here. A query whose
-//! response is late or not final continues in the query runtime as [`Unfinished`], with its socket,
-//! as if it had started there.
+//! response is late or not final continues in the query runtime as an [`UnfinishedQuery`], with its
+//! socket, as if it had started there.
 //!
 //! Each forwarder has its own sockets, which it reuses by the rules of
 //! [`crate::upstream::udp::idle`]. A socket that received anything while idle is closed when it is

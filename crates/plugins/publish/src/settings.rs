@@ -164,12 +164,12 @@ impl Publish {
         }
     }
 
-    /// Returns the key under which equivalent publishers on different members elect a leader. Members
-    /// of other releases compare it, so its format must not change. A dry run never replaces a
-    /// publisher that writes.
+    /// Returns the key under which equivalent publishers on different members elect a leader.
+    /// Members of other releases compare it, so its format must not change. A dry run never
+    /// replaces a publisher that writes.
     ///
-    /// Labels select publishers by name. The name also distinguishes what nothing else can: accounts,
-    /// whose tokens are left out of the key, and the servers behind webhooks on loopback.
+    /// Labels select publishers by name. The name also distinguishes what nothing else can:
+    /// accounts, whose tokens are left out of the key, and the servers behind webhooks on loopback.
     pub(crate) fn job(&self) -> String {
         let servers = self
             .servers

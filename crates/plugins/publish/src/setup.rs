@@ -24,6 +24,7 @@ use regex::Regex;
 
 use crate::ownership::OwnershipNames;
 use crate::plan::AddressRange;
+use crate::schedule::CycleTiming;
 use crate::secret;
 use crate::settings::DEFAULT_TXT_LABEL;
 use crate::settings::DEFAULT_TXT_WILDCARD;
@@ -248,24 +249,8 @@ fn read_property(
         "min_ttl" => pending.min_ttl = read_ttl(words)?,
         "linger" => publish.linger = words.duration("linger")?,
         "max_delete" => publish.plan.max_delete = read(words, values::delete_limit)?,
-        "interval" => {
-            publish.timing.interval = read_within(words, "interval", values::INTERVAL_BOUNDS)?
-        }
-        "debounce" => {
-            publish.timing.debounce = read_within(words, "debounce", values::DEBOUNCE_BOUNDS)?
-        }
+        "interval" | "debounce" | "backoff" => read_timing(words, &mut publish.timing)?,
         "timeout" => publish.timeout = read_within(words, "timeout", values::TIMEOUT_BOUNDS)?,
-        "backoff" => {
-            let base = read_within(words, "backoff", values::BACKOFF_BOUNDS)?;
-            let max = read_within(words, "backoff", values::BACKOFF_BOUNDS)?;
-            if max < base {
-                return Err(words.error(
-                    "the maximum delay is shorter than the base delay: write 'backoff BASE MAX'",
-                ));
-            }
-            publish.timing.backoff = base;
-            publish.timing.max_backoff = max;
-        }
         "dry_run" => publish.dry_run = true,
         "no_axfr" => publish.no_axfr = true,
         "adopt" => {
@@ -286,6 +271,29 @@ fn read_property(
         _ => provider::read_property(words, scope, publish, pending)?,
     }
     words.end()
+}
+
+/// Parses `interval`, `debounce` or `backoff`.
+fn read_timing(
+    words: &mut ArgumentCursor<'_>,
+    timing: &mut CycleTiming,
+) -> Result<(), ConfigError> {
+    match words.current().text.as_str() {
+        "interval" => timing.interval = read_within(words, "interval", values::INTERVAL_BOUNDS)?,
+        "debounce" => timing.debounce = read_within(words, "debounce", values::DEBOUNCE_BOUNDS)?,
+        _ => {
+            let base = read_within(words, "backoff", values::BACKOFF_BOUNDS)?;
+            let max = read_within(words, "backoff", values::BACKOFF_BOUNDS)?;
+            if max < base {
+                return Err(words.error(
+                    "the maximum delay is shorter than the base delay: write 'backoff BASE MAX'",
+                ));
+            }
+            timing.backoff = base;
+            timing.max_backoff = max;
+        }
+    }
+    Ok(())
 }
 
 /// Parses the next token with `parse`.
