@@ -22,6 +22,7 @@ use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::TEST_TIMEOUT;
 use tempfile::TempDir;
 
 /// The number of containers to start.
@@ -249,10 +250,10 @@ impl MeasuredServer {
             let response = client.query(name, RecordType::A).ok()?;
             (!response.answers.is_empty()).then_some(())
         };
-        // Avoid `wait_for`, whose pauses would distort the measurement.
+        // Avoid `eventually`, whose pauses would distort the measurement.
         let begin = process::clock();
         while is_known().is_none() {
-            if begin.elapsed() > process::TEST_TIMEOUT {
+            if begin.elapsed() > TEST_TIMEOUT {
                 bail!("{name} is not known: {}", self.process.lines().join("\n"));
             }
             process::pause(Duration::from_millis(5));

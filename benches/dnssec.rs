@@ -25,11 +25,11 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
 /// A server with the zone `example.org`, and with `example.net` names that are in no zone.
 struct MeasuredServer {

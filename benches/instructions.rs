@@ -14,11 +14,11 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
 /// A pattern of queries whose instruction count is measured.
 struct QueryPattern {

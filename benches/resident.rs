@@ -21,6 +21,7 @@ use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 #[expect(
@@ -67,7 +68,7 @@ fn binary(arguments: impl Iterator<Item = String>) -> anyhow::Result<PathBuf> {
         (Some("--binary"), Some(path)) => {
             fs::canonicalize(&path).with_context(|| format!("no program at {path}"))
         }
-        _ => bail!("usage: memory [--binary PATH]"),
+        _ => bail!("usage: resident [--binary PATH]"),
     }
 }
 
@@ -157,9 +158,8 @@ impl MeasuredServer {
             let response = client.query(name, RecordType::A).ok()?;
             (!response.answers.is_empty()).then_some(())
         };
-        // 100,000 names may take some time on a busy machine.
-        (0..6)
-            .find_map(|_| process::wait_for(is_known))
+
+        eventually(is_known)
             .with_context(|| format!("{name} is not known: {}", self.process.lines().join("\n")))
     }
 

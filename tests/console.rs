@@ -22,7 +22,7 @@ mod zones;
 use std::time::Duration;
 
 /// Scales a time limit for release builds to the current build, because debug builds are slower.
-fn time_limit(time: Duration) -> Duration {
+fn for_this_build(time: Duration) -> Duration {
     if cfg!(debug_assertions) {
         time * 10
     } else {

@@ -27,12 +27,12 @@ mod malformed;
 mod named;
 mod niceness;
 mod pipeline;
-mod resident;
+
 mod rewrite;
 pub(crate) mod router;
 mod routing;
 mod rrl;
-mod server;
+
 mod tcp;
 mod tcp_timing;
 mod traefik;

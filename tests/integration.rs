@@ -17,5 +17,6 @@ mod observe;
 mod pools;
 mod problems;
 mod publish;
+mod server;
 mod soak;
 mod support;

@@ -18,20 +18,19 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually_within;
 use serde_json::Value;
 
-use crate::cli::fixture::ServerFixture;
 use crate::console::lists::api_get;
+use crate::server::TestServer;
 
 /// The longest wait for a problem to appear or to clear. Some clear after a quiet minute.
-const TIMEOUT: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Waits for a problem with this code that mentions `text`, and returns it.
 ///
 /// The text can be in the subject, the title, the detail or the remedy. The site needs `health`.
-pub(crate) fn await_raised(site: &ServerFixture, code: &str, text: &str) -> anyhow::Result<Value> {
+pub(crate) fn await_raised(site: &TestServer, code: &str, text: &str) -> anyhow::Result<Value> {
     let mentions = |problem: &&Value| {
         let fields = ["subject", "title", "text", "remedy"].map(|field| problem[field].as_str());
         fields.into_iter().flatten().any(|it| it.contains(text))
@@ -49,7 +48,7 @@ pub(crate) fn await_raised(site: &ServerFixture, code: &str, text: &str) -> anyh
 }
 
 /// Waits until no problem has this code.
-pub(crate) fn await_cleared(site: &ServerFixture, code: &str) -> anyhow::Result<()> {
+pub(crate) fn await_cleared(site: &TestServer, code: &str) -> anyhow::Result<()> {
     let is_clear = |status: &Value| with_code(status, code).next().is_none().then_some(());
     poll(site, is_clear).with_context(|| format!("the problem {code} does not clear"))
 }
@@ -59,16 +58,10 @@ fn with_code<'s>(status: &'s Value, code: &'s str) -> impl Iterator<Item = &'s V
     problems.filter(move |problem| problem["code"] == code)
 }
 
-fn poll<T>(site: &ServerFixture, find: impl Fn(&Value) -> Option<T>) -> anyhow::Result<T> {
-    let deadline = clock() + TIMEOUT;
-    loop {
-        let status = api_get(site, "status");
-        if let Some(found) = status.as_ref().ok().and_then(&find) {
-            return Ok(found);
-        }
-        if clock() > deadline {
-            anyhow::bail!("last status: {:#}\nlog:\n{}", status?, site.output());
-        }
-        pause(Duration::from_millis(100));
-    }
+fn poll<T>(site: &TestServer, find: impl Fn(&Value) -> Option<T>) -> anyhow::Result<T> {
+    eventually_within(TIMEOUT, || {
+        let status = api_get(site, "status")?;
+        find(&status).with_context(|| format!("last status: {status:#}"))
+    })
+    .with_context(|| format!("log:\n{}", site.output()))
 }

@@ -24,10 +24,10 @@ use events::SoakEnvironment;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 use usage::ResourceUsage;
 
 use crate::dns::dnssec::keys::run;
-use crate::publish::fixture::eventually;
 use crate::publish::fixture::soak_time;
 use crate::support::needs;
 use crate::support::needs_root;

@@ -18,7 +18,9 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::eventually_within;
 use tempfile::TempDir;
 
 /// A running server with its fake Docker Engine and its console address.
@@ -81,14 +83,14 @@ impl ConsoleBenchServer {
                 .ok()
                 .filter(|it| it.contains(&wanted))
         };
-        let found = (0..12).find_map(|_| wait_for(has_all)).map(drop);
+        let found = eventually_within(2 * TEST_TIMEOUT, has_all).map(drop);
         found.with_context(|| format!("{:?}", self.get("/api/v1/status")))
     }
 
     /// Waits until `name` resolves or, if `is_known` is false, no longer does.
     pub(crate) fn await_name(&self, name: &str, is_known: bool) -> anyhow::Result<()> {
         let ask = || DnsClient::udp(self.dns).query(name, RecordType::A).ok();
-        let found = wait_for(|| ask().filter(|it| it.answers.is_empty() != is_known));
+        let found = eventually(|| ask().filter(|it| it.answers.is_empty() != is_known));
         found
             .map(drop)
             .with_context(|| format!("{name} does not change"))

@@ -11,7 +11,7 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use crate::client::LOCAL;
 use crate::question::QueryKind;
@@ -53,7 +53,7 @@ impl MeasuredServer {
             .start()?;
         let client = DnsClient::udp(addr);
         let query = QueryKind::Local.query(1, 0);
-        wait_for(|| client.exchange(&query).ok().flatten())
+        eventually(|| client.exchange(&query).ok().flatten())
             .with_context(|| format!("does not serve:\n{}", process.lines().join("\n")))?;
         Ok(Self {
             process,

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::bail;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::tls::PemIdentity;
+use portolan_testkit::wait::TEST_TIMEOUT;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::ClientConnection;
 use tokio_rustls::rustls::RootCertStore;

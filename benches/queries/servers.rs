@@ -34,6 +34,7 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::process;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::eventually;
 
 use crate::account;
 use crate::churn::ContainerChurn;
@@ -138,7 +139,7 @@ impl BenchServer {
     /// Waits until the server resolves `name` to `address`.
     pub(crate) fn await_answer(&self, name: &str, address: Ipv4Addr) -> anyhow::Result<()> {
         let client = DnsClient::udp(self.address).timeout(Duration::from_millis(200));
-        let answered = process::wait_for(|| {
+        let answered = eventually(|| {
             let response = client.query(name, RecordType::A).ok()?;
             let expected = |data: &RData| matches!(data, RData::A(a) if a.0 == address);
             response
@@ -252,7 +253,7 @@ pub(crate) fn echo(placement: ServerPlacement) -> anyhow::Result<Option<BenchSer
         churn: None,
     };
     let client = DnsClient::udp(address).timeout(Duration::from_millis(200));
-    process::wait_for(|| client.query(ZONE, RecordType::A).ok()).context("echo does not answer")?;
+    eventually(|| client.query(ZONE, RecordType::A).ok()).context("echo does not answer")?;
     Ok(Some(server))
 }
 

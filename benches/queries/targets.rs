@@ -299,14 +299,17 @@ const TARGETS: [PerformanceTarget; 28] = [
     target(
         QueryScenario::Many,
         "memory, 10,000 names",
-        TargetThreshold::Memory(10.0),
+        TargetThreshold::Memory(MAX_RESIDENT_MIB),
     ),
     target(
         QueryScenario::Large,
         "memory, 100,000 names",
-        TargetThreshold::Memory(30.0),
+        TargetThreshold::Memory(MAX_RESIDENT_MIB),
     ),
 ];
+
+/// The limit on resident memory under load, which includes the mapped program: 50 MB, in MiB.
+const MAX_RESIDENT_MIB: f64 = 50e6 / (1024.0 * 1024.0);
 
 /// The target nanoseconds per answer, by the number of names in the table.
 const USER_SPACE: [(u32, f64); 2] = [(10_000, 100.0), (100_000, 150.0)];

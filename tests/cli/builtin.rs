@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::BINARY;
 use super::fixture::CommandOutput;
@@ -75,7 +75,7 @@ fn the_built_in_configuration_listens_on_54_and_has_all_endpoints() -> anyhow::R
         (8181, "ready", "OK"),
         (9153, "metrics", "coredns_build_info"),
     ] {
-        let fetched = wait_for(|| {
+        let fetched = eventually(|| {
             let answer = server.fetch(port, page).ok()?;
             answer.starts_with("HTTP/1.0 200 OK").then_some(answer)
         });

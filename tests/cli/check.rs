@@ -7,12 +7,12 @@ use std::process::Command;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::BINARY;
-use super::fixture::ServerPorts;
 use super::fixture::run;
 use super::fixture::run_to_completion;
+use crate::server::ServerPorts;
 use crate::support::portolan;
 
 #[test]
@@ -252,7 +252,7 @@ ttl = 77
     ports.await_address("a.example", [192, 0, 2, 1])?;
     let response = ports.client().query("a.example", RecordType::A)?;
     ensure!(response.answers[0].ttl == 77, "{response:?}");
-    wait_for(|| crate::observe::http::get(ports.health, "/health").ok()).context("no health")?;
+    eventually(|| crate::observe::http::get(ports.health, "/health").ok()).context("no health")?;
     Ok(())
 }
 

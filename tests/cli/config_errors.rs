@@ -7,8 +7,8 @@ use std::net::UdpSocket;
 use anyhow::ensure;
 use portolan_testkit::process::pause;
 
-use super::fixture::ServerPorts;
 use super::fixture::run;
+use crate::server::ServerPorts;
 use crate::support::portolan;
 
 #[test]

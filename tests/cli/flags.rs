@@ -5,13 +5,13 @@ use std::fs;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::BINARY;
-use super::fixture::ServerFixture;
-use super::fixture::ServerPorts;
 use super::fixture::run;
 use super::fixture::run_with_input;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 
 /// A server that answers one name and nothing else.
 const SMALL: &str = ".:@dns {
@@ -159,7 +159,7 @@ fn a_configuration_file_that_is_missing_exits_with_1() -> anyhow::Result<()> {
 
 #[test]
 fn a_corefile_in_the_working_directory_is_found() -> anyhow::Result<()> {
-    let server = ServerFixture::start(SMALL)?;
+    let server = TestServer::start(SMALL)?;
     server.ports.await_address("a.example", [192, 0, 2, 1])
 }
 
@@ -222,7 +222,7 @@ fn the_port_flag_is_for_keys_without_one() -> anyhow::Result<()> {
         }
     }";
     for flag in ["-dns.port", "--dns.port", "-p"] {
-        let server = ServerFixture::start_with(corefile, |launch, ports| {
+        let server = TestServer::start_with(corefile, |launch, ports| {
             launch.args([flag, &ports.dns.to_string()])
         })?;
         server.ports.await_address("a.example", [192, 0, 2, 1])?;
@@ -238,11 +238,11 @@ fn the_port_flag_is_for_keys_without_one() -> anyhow::Result<()> {
 #[test]
 fn the_pid_file_is_written_once_ports_are_open_and_removed_at_the_end() -> anyhow::Result<()> {
     for flag in ["-pidfile", "--pidfile"] {
-        let mut server = ServerFixture::start_with(SMALL, |launch, _| {
+        let mut server = TestServer::start_with(SMALL, |launch, _| {
             launch.args([flag, "pid", "-quiet=false"])
         })?;
         let path = server.process.directory().join("pid");
-        let text = wait_for(|| {
+        let text = eventually(|| {
             fs::read_to_string(&path)
                 .ok()
                 .filter(|text| !text.is_empty())
@@ -250,7 +250,7 @@ fn the_pid_file_is_written_once_ports_are_open_and_removed_at_the_end() -> anyho
         .context("no pid file")?;
         // Once the file exists, the server must answer queries.
         ensure!(
-            server.ports.try_query("a.example").is_some(),
+            server.ports.address("a.example").is_ok(),
             "not listening yet"
         );
         ensure!(text.trim() == server.process.pid().to_string(), "{text:?}");
@@ -262,7 +262,7 @@ fn the_pid_file_is_written_once_ports_are_open_and_removed_at_the_end() -> anyho
 
 #[test]
 fn a_pid_file_that_cannot_be_written_is_only_logged() -> anyhow::Result<()> {
-    let mut server = ServerFixture::start_with(SMALL, |launch, _| {
+    let mut server = TestServer::start_with(SMALL, |launch, _| {
         launch.args(["-pidfile", "/nonexistent/pid"])
     })?;
     server.process.wait_for_line("cannot write the pid file")?;
@@ -299,7 +299,7 @@ fn quiet_leaves_the_banner_out() -> anyhow::Result<()> {
 #[test]
 fn the_banner_names_zones_and_ends_with_the_version() -> anyhow::Result<()> {
     let server =
-        ServerFixture::start(".:@dns example.org:@dns {\n bind 127.0.0.1 127.0.0.2\n whoami\n}")?;
+        TestServer::start(".:@dns example.org:@dns {\n bind 127.0.0.1 127.0.0.2\n whoami\n}")?;
     server.process.wait_for_line("linux/")?;
     let port = server.ports.dns;
     for line in [
@@ -314,7 +314,7 @@ fn the_banner_names_zones_and_ends_with_the_version() -> anyhow::Result<()> {
             server.output()
         );
     }
-    let server = ServerFixture::start("example.org:@dns {\n whoami\n}")?;
+    let server = TestServer::start("example.org:@dns {\n whoami\n}")?;
     let line = format!("example.org.:{}", server.ports.dns);
     ensure!(
         server.process.lines().contains(&line),
@@ -334,7 +334,7 @@ fn logs_are_json_unless_text_is_requested() -> anyhow::Result<()> {
         (&["-log-format=text"], false),
     ] {
         let mut server =
-            ServerFixture::start_with(SMALL, |launch, _| launch.args(arguments.iter().copied()))?;
+            TestServer::start_with(SMALL, |launch, _| launch.args(arguments.iter().copied()))?;
         server.end()?;
         for line in server.process.lines() {
             let read: Result<serde_json::Value, _> = serde_json::from_str(&line);

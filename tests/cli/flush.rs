@@ -8,12 +8,12 @@ use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReceivedQuery;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::fixture::ServerFixture;
 use super::fixture::run;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// Starts a forwarding server with this `cache` directive, and its upstream.
-async fn start(cache: &str) -> anyhow::Result<(ServerFixture, FakeUpstream)> {
+async fn start(cache: &str) -> anyhow::Result<(TestServer, FakeUpstream)> {
     let upstream = FakeUpstream::start(|query| match query.qtype {
         Rtype::A => ReplyBuilder::to(query).a([192, 0, 2, 1], 600).send(),
         _ => ReplyBuilder::to(query).soa(600, 600).send(),
@@ -24,7 +24,7 @@ async fn start(cache: &str) -> anyhow::Result<(ServerFixture, FakeUpstream)> {
          prometheus 127.0.0.1:@metrics\n forward . {}\n {cache}\n}}\n",
         upstream.addr()
     );
-    Ok((ServerFixture::start(&corefile)?, upstream))
+    Ok((TestServer::start(&corefile)?, upstream))
 }
 
 /// The names and types that the tests query.
@@ -37,7 +37,7 @@ const QUERIES: [(&str, RecordType); 4] = [
 
 /// Sends all of `QUERIES` and returns those that missed the cache and reached the upstream.
 fn cache_misses(
-    server: &ServerFixture,
+    server: &TestServer,
     upstream: &FakeUpstream,
 ) -> anyhow::Result<Vec<(&'static str, RecordType)>> {
     let mut again = Vec::new();

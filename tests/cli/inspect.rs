@@ -3,18 +3,18 @@
 use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::BINARY;
 use super::fixture::CommandOutput;
-use super::fixture::ServerFixture;
 use super::fixture::run;
 use super::fixture::run_to_completion;
 use crate::observe::http;
 use crate::pools::service::FakeHttpService;
-use crate::publish::fixture::eventually;
 use crate::publish::mock::MockProviders;
 use crate::publish::mock::TOKEN;
+use crate::server::TestServer;
 
 /// A server with a few names.
 const COREFILE: &str = "example.org:@dns {
@@ -38,7 +38,7 @@ fn run_against(at: &str, arguments: &[&str]) -> anyhow::Result<CommandOutput> {
 
 #[test]
 fn json_output_of_commands_matches_the_api() -> anyhow::Result<()> {
-    let server = ServerFixture::start(COREFILE)?;
+    let server = TestServer::start(COREFILE)?;
     let at = format!("127.0.0.1:{}", server.ports.health);
     for (arguments, path, code) in [
         (
@@ -83,7 +83,7 @@ fn json_output_of_commands_matches_the_api() -> anyhow::Result<()> {
 
 #[test]
 fn status_matches_the_api_except_for_volatile_values() -> anyhow::Result<()> {
-    let server = ServerFixture::start(COREFILE)?;
+    let server = TestServer::start(COREFILE)?;
     let at = format!("127.0.0.1:{}", server.ports.health);
     let steady = |text: &str| -> anyhow::Result<Value> {
         let mut status: Value = serde_json::from_str(text)?;
@@ -126,7 +126,7 @@ fn pools_wan_and_publish_match_the_api() -> anyhow::Result<()> {
         address_service.url()?,
         mock.directive("cloudflare", "names all")
     );
-    let server = ServerFixture::start_with(&corefile, |launch, _| launch.file("token", TOKEN))?;
+    let server = TestServer::start_with(&corefile, |launch, _| launch.file("token", TOKEN))?;
     let at = format!("127.0.0.1:{}", server.ports.health);
     for (command, expected) in [
         ("pools", "192.0.2.7"),
@@ -147,7 +147,7 @@ fn pools_wan_and_publish_match_the_api() -> anyhow::Result<()> {
 
 #[test]
 fn text_output_has_sentences_and_tables() -> anyhow::Result<()> {
-    let server = ServerFixture::start(COREFILE)?;
+    let server = TestServer::start(COREFILE)?;
     let at = format!("127.0.0.1:{}", server.ports.health);
     let explained = run_against(&at, &["explain", "https://tv.example.org/x"])?;
     let expected = "tv.example.org is 192.0.2.12. The answer comes from line 7 of Corefile.\n\n\
@@ -176,7 +176,7 @@ fn text_output_has_sentences_and_tables() -> anyhow::Result<()> {
 
 #[test]
 fn the_exit_code_of_status_reflects_the_health() -> anyhow::Result<()> {
-    let mut server = ServerFixture::start(COREFILE)?;
+    let mut server = TestServer::start(COREFILE)?;
     let at = format!("127.0.0.1:{}", server.ports.health);
     server.rewrite("nonsense {\n")?;
     server
@@ -202,7 +202,7 @@ fn the_exit_code_of_status_reflects_the_health() -> anyhow::Result<()> {
 
 #[test]
 fn a_server_is_found_without_its_address() -> anyhow::Result<()> {
-    let server = ServerFixture::start(COREFILE)?;
+    let server = TestServer::start(COREFILE)?;
     let socket = format!("portolan/{}", server.ports.dns);
     let found = run_against(&socket, &["explain", "tv.example.org"])?;
     ensure!(found.code == Some(0), "{found:?}");
@@ -218,7 +218,7 @@ fn a_server_is_found_without_its_address() -> anyhow::Result<()> {
 
 #[test]
 fn members_and_flush_fall_back_to_the_socket_and_health_does_not() -> anyhow::Result<()> {
-    let server = ServerFixture::start(&COREFILE.replace("health 127.0.0.1:@health", ""))?;
+    let server = TestServer::start(&COREFILE.replace("health 127.0.0.1:@health", ""))?;
     let corefile = server.ports.fill(COREFILE);
     let files = [("Corefile", &*corefile)];
     run(&["members", "--json"], &files)?.ensure_code(0)?;
@@ -228,7 +228,7 @@ fn members_and_flush_fall_back_to_the_socket_and_health_does_not() -> anyhow::Re
 
 #[test]
 fn an_invalid_argument_is_reported_in_one_line() -> anyhow::Result<()> {
-    let server = ServerFixture::start(COREFILE)?;
+    let server = TestServer::start(COREFILE)?;
     let at = format!("127.0.0.1:{}", server.ports.health);
     for (arguments, expected) in [
         (&["explain", "a..b"][..], "name: "),

@@ -3,10 +3,10 @@
 use anyhow::ensure;
 use serde_json::Value;
 
-use super::fixture::ServerFixture;
 use super::fixture::run;
 use crate::observe::http;
 use crate::problems::await_raised;
+use crate::server::TestServer;
 
 const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";
 
@@ -26,7 +26,7 @@ fn shows_secret(text: &str) -> bool {
 
 #[test]
 fn a_secret_that_is_a_valid_path_stays_out_of_the_log_and_the_problems() -> anyhow::Result<()> {
-    let server = ServerFixture::start(&corefile(&format!("hosts /nonexistent/{SECRET}")))?;
+    let server = TestServer::start(&corefile(&format!("hosts /nonexistent/{SECRET}")))?;
     await_raised(&server, "file_missing", "[hidden]")?;
     server.await_count("problem=file_missing", 1)?;
     for path in ["/", "/api/v1/status", "/api/v1/explain?name=a.example"] {
@@ -57,8 +57,7 @@ fn json_and_metrics_escape_control_and_bidirectional_characters() -> anyhow::Res
     let text = corefile(&format!(
         "view a{word}\x1b {{\nexpr true\n}}\nhosts /nonexistent/{word}"
     ));
-    let server =
-        ServerFixture::start_with(&text, |launch, _| launch.args(["-log-format", "json"]))?;
+    let server = TestServer::start_with(&text, |launch, _| launch.args(["-log-format", "json"]))?;
     await_raised(&server, "file_missing", "/nonexistent/")?;
     let checked = run(
         &["check", "--json", "a"],

@@ -12,15 +12,16 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::fixture::BINARY;
 use super::fixture::CommandOutput;
-use super::fixture::ServerFixture;
-use super::fixture::ServerPorts;
 use super::fixture::run;
 use super::fixture::run_to_completion;
 use crate::observe::http::get;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
@@ -47,7 +48,7 @@ fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Re
         let ended = run_unprivileged(setpriv_arguments)?;
         let taken = start.elapsed();
         ended.ensure_code(1)?;
-        ensure!(taken < Duration::from_secs(1), "{taken:?}");
+        ensure!(taken < time_limit(Duration::from_secs(1)), "{taken:?}");
         for remedy in [
             "plugin/bind: /dev/stdin:2:2: Listen: listen udp 127.0.0.1:54: ",
             "permission denied",
@@ -106,7 +107,7 @@ fn an_admin_port_in_use_is_bound_once_it_is_free() -> anyhow::Result<()> {
         taken.push(listener);
     }
     let corefile = format!(".:@dns {{\n bind 127.0.0.1\n{properties} whoami\n}}\n");
-    let server = ServerFixture::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     server.ports.client().query("a.example", RecordType::A)?;
     let ports: Vec<u16> = taken
         .iter()
@@ -121,7 +122,7 @@ fn an_admin_port_in_use_is_bound_once_it_is_free() -> anyhow::Result<()> {
     }
     drop(taken);
     let (health, metrics) = (ports[0], ports[2]);
-    wait_for(|| get(health, "/health").ok()).with_context(|| server.output())?;
+    eventually(|| get(health, "/health").ok()).with_context(|| server.output())?;
     // The ports are opened one after the other.
     let none_waits = || {
         let (_, exposed) = get(metrics, "/metrics").ok()?;
@@ -129,7 +130,7 @@ fn an_admin_port_in_use_is_bound_once_it_is_free() -> anyhow::Result<()> {
             .contains("\nportolan_admin_endpoints_waiting 0\n")
             .then_some(())
     };
-    wait_for(none_waits).with_context(|| server.output())
+    eventually(none_waits).with_context(|| server.output())
 }
 
 #[test]
@@ -139,7 +140,7 @@ fn a_changed_file_is_read_while_an_admin_port_is_taken() -> anyhow::Result<()> {
         ".:@dns {{\n bind 127.0.0.1\n health {}\n reload 6s 0s\n hosts {{\n 192.0.2.1 a.example\n }}\n}}\n",
         taken.local_addr()?
     );
-    let server = ServerFixture::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     server.rewrite(&corefile.replace("192.0.2.1", "192.0.2.2"))?;
     server.ports.await_address("a.example", [192, 0, 2, 2])
 }
@@ -188,7 +189,7 @@ fn a_conflict_with_systemd_resolved_suggests_another_address() -> anyhow::Result
 #[test]
 fn a_second_server_on_the_same_port_fails_and_the_first_keeps_serving() -> anyhow::Result<()> {
     let corefile = ".:@dns {\n bind 127.0.0.1\n hosts {\n 192.0.2.1 a.example\n }\n}\n";
-    let server = ServerFixture::start(corefile)?;
+    let server = TestServer::start(corefile)?;
     let text = server.ports.fill(corefile);
     let all = text.replace("bind 127.0.0.1", "");
     for second in [&text, &all] {

@@ -13,11 +13,10 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::BINARY;
-use super::fixture::ServerFixture;
-use super::fixture::ServerPorts;
 use super::fixture::run;
 use super::fixture::run_to_completion;
 use crate::dns::upstream::ScriptedUpstream;
@@ -25,7 +24,8 @@ use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
 use crate::observe::http::request;
 use crate::observe::reference::documented;
-use crate::publish::fixture::eventually;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -114,7 +114,7 @@ fn configurations_flags_commands_and_endpoints_of_the_first_release_work() -> an
 }
 
 /// Starts a single-member cluster.
-fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<ServerFixture> {
+fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<TestServer> {
     let process = ProcessBuilder::new(binary)
         .corefile(include_str!("released/Corefile"))
         .file("portolan.toml", include_str!("released/portolan.toml"))
@@ -131,14 +131,14 @@ fn start(binary: &OsStr, flags: &str, engine: &FakeEngine) -> anyhow::Result<Ser
         .env("CLUSTER_SEEDS", "127.0.0.1")
         .env("NODE_NAME", "host-a")
         .start()?;
-    Ok(ServerFixture {
+    Ok(TestServer {
         ports: PORTS,
         process,
     })
 }
 
 /// Exercises each endpoint and command as a script would.
-fn use_as_scripts_do(binary: &OsStr, server: &ServerFixture) -> anyhow::Result<()> {
+fn use_as_scripts_do(binary: &OsStr, server: &TestServer) -> anyhow::Result<()> {
     PORTS.await_address("app.example.org", [192, 0, 2, 10])?;
     PORTS.await_address("example.net", [192, 0, 2, 1])?;
     eventually(|| {

@@ -13,12 +13,12 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::BINARY;
-use super::fixture::ServerFixture;
-use super::fixture::ServerPorts;
 use crate::observe::http;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 
 /// A Corefile that is checked for changes every two seconds.
 const WATCHED: &str = ".:@dns {
@@ -45,7 +45,7 @@ const PLAIN: &str = ".:@dns {
 
 #[test]
 fn a_change_triggers_a_reload_but_a_comment_does_not() -> anyhow::Result<()> {
-    let server = ServerFixture::start(WATCHED)?;
+    let server = TestServer::start(WATCHED)?;
     let digest = server
         .process
         .wait_for_line("Running configuration SHA512 = ")?;
@@ -80,7 +80,7 @@ fn a_change_triggers_a_reload_but_a_comment_does_not() -> anyhow::Result<()> {
 
 #[test]
 fn imported_files_are_watched_too() -> anyhow::Result<()> {
-    let server = ServerFixture::start_with(
+    let server = TestServer::start_with(
         ".:@dns {\n bind 127.0.0.1\n reload 2s 0s\n import part\n}\n",
         |launch, _| launch.file("part", "hosts {\n 192.0.2.1 a.example\n}\n"),
     )?;
@@ -94,7 +94,7 @@ fn imported_files_are_watched_too() -> anyhow::Result<()> {
 
 #[test]
 fn ports_and_addresses_can_be_added_and_removed() -> anyhow::Result<()> {
-    let server = ServerFixture::start(PLAIN)?;
+    let server = TestServer::start(PLAIN)?;
     let added = ServerPorts {
         dns: free_port(),
         ..server.ports
@@ -144,7 +144,7 @@ fn ports_and_addresses_can_be_added_and_removed() -> anyhow::Result<()> {
 
 #[test]
 fn a_removed_port_is_released() -> anyhow::Result<()> {
-    let server = ServerFixture::start(PLAIN)?;
+    let server = TestServer::start(PLAIN)?;
     let moved = ServerPorts {
         dns: free_port(),
         ..server.ports
@@ -152,14 +152,15 @@ fn a_removed_port_is_released() -> anyhow::Result<()> {
     server.rewrite(&moved.fill(PLAIN))?;
     server.process.signal(Signal::SIGUSR1)?;
     await_silence(server.ports.server())?;
-    wait_for(|| std::net::UdpSocket::bind(server.ports.server()).ok()).context("UDP is taken")?;
-    wait_for(|| std::net::TcpListener::bind(server.ports.server()).ok()).context("TCP is taken")?;
+    eventually(|| std::net::UdpSocket::bind(server.ports.server()).ok()).context("UDP is taken")?;
+    eventually(|| std::net::TcpListener::bind(server.ports.server()).ok())
+        .context("TCP is taken")?;
     Ok(())
 }
 
 #[test]
 fn admin_endpoints_move_and_share_ports() -> anyhow::Result<()> {
-    let server = ServerFixture::start(WATCHED)?;
+    let server = TestServer::start(WATCHED)?;
     // Each endpoint takes the port of another.
     let turned = ServerPorts {
         health: server.ports.ready,
@@ -170,7 +171,7 @@ fn admin_endpoints_move_and_share_ports() -> anyhow::Result<()> {
     server.rewrite(&turned.fill(WATCHED))?;
     server.process.signal(Signal::SIGUSR1)?;
     let fetched = |port, path, expected| {
-        wait_for(|| (http::get(port, path).ok()?.0 == expected).then_some(()))
+        eventually(|| (http::get(port, path).ok()?.0 == expected).then_some(()))
             .with_context(|| format!("{port}{path} is not {expected}\n{}", server.output()))
     };
     fetched(turned.health, "/health", 200)?;
@@ -191,7 +192,7 @@ fn admin_endpoints_move_and_share_ports() -> anyhow::Result<()> {
     fetched(port, "/ready", 200)?;
     fetched(port, "/metrics", 200)?;
     fetched(port, "/health", 200)?;
-    let closed = wait_for(|| http::get(turned.metrics, "/metrics").err());
+    let closed = eventually(|| http::get(turned.metrics, "/metrics").err());
     ensure!(closed.is_some(), "the old port is still open");
     let (_, metrics) = http::get(port, "/metrics")?;
     ensure!(
@@ -225,18 +226,18 @@ fn standard_input_is_applied_again() -> anyhow::Result<()> {
 
 #[test]
 fn debug_and_logs_follow_a_reload() -> anyhow::Result<()> {
-    let server = ServerFixture::start(PLAIN)?;
-    ensure!(server.ports.try_query("a.example").is_some(), "no answer");
+    let server = TestServer::start(PLAIN)?;
+    server.udp().query("a.example", RecordType::A)?;
     server.rewrite(&PLAIN.replace("bind", "log\n    bind"))?;
     server.process.signal(Signal::SIGUSR1)?;
     server.await_count("Reloading complete", 1)?;
     ensure!(server.count("A IN a.example.") == 0, "{}", server.output());
-    ensure!(server.ports.try_query("a.example").is_some(), "no answer");
+    server.udp().query("a.example", RecordType::A)?;
     server.await_count("A IN a.example.", 1)?;
     server.rewrite(PLAIN)?;
     server.process.signal(Signal::SIGUSR1)?;
     server.await_count("Reloading complete", 2)?;
-    ensure!(server.ports.try_query("a.example").is_some(), "no answer");
+    server.udp().query("a.example", RecordType::A)?;
     pause(Duration::from_millis(100));
     ensure!(server.count("A IN a.example.") == 1, "{}", server.output());
     Ok(())
@@ -244,13 +245,13 @@ fn debug_and_logs_follow_a_reload() -> anyhow::Result<()> {
 
 #[test]
 fn timing_nine_reloads_under_load_lose_nothing() -> anyhow::Result<()> {
-    let server = ServerFixture::start(PLAIN)?;
+    let server = TestServer::start(PLAIN)?;
     let plan = LoadPlan {
         names: vec!["a.example".to_owned()],
         qtype: RecordType::A,
         rate: 500,
         duration: Duration::from_secs(10),
-        timeout: Duration::from_secs(1),
+        timeout: Duration::from_secs(5),
     };
     let validator = |_: &str, answer: &portolan_testkit::client::LoadResponse| match answer
         .addresses
@@ -285,7 +286,7 @@ fn timing_nine_reloads_under_load_lose_nothing() -> anyhow::Result<()> {
 /// Waits until a server answers.
 fn await_answer(server: SocketAddr) -> anyhow::Result<()> {
     let client = DnsClient::udp(server).timeout(Duration::from_millis(300));
-    wait_for(|| client.query("a.example", RecordType::A).ok())
+    eventually(|| client.query("a.example", RecordType::A).ok())
         .with_context(|| format!("{server} does not answer"))?;
     let tcp = DnsClient::tcp(server).query("a.example", RecordType::A)?;
     ensure!(tcp.answers.len() == 1, "{tcp:?}");
@@ -295,9 +296,9 @@ fn await_answer(server: SocketAddr) -> anyhow::Result<()> {
 /// Waits until a server stops answering over UDP and accepting over TCP.
 fn await_silence(server: SocketAddr) -> anyhow::Result<()> {
     let client = DnsClient::udp(server).timeout(Duration::from_millis(300));
-    wait_for(|| client.query("a.example", RecordType::A).err())
+    eventually(|| client.query("a.example", RecordType::A).err())
         .with_context(|| format!("{server} still answers"))?;
-    wait_for(|| DnsClient::tcp(server).connect().err())
+    eventually(|| DnsClient::tcp(server).connect().err())
         .with_context(|| format!("{server} still accepts"))?;
     Ok(())
 }

@@ -15,8 +15,8 @@ use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::fixture::BINARY;
-use super::fixture::ServerFixture;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
+use crate::server::TestServer;
 use crate::support::needs;
 
 const RELOAD_COUNT: usize = 100;
@@ -94,7 +94,7 @@ fn timing_a_hundred_reloads_of_every_directive_lose_nothing() -> anyhow::Result<
     ensure!(lines.len() > 30, "{lines:?}");
     let corefile = format!(".:@dns {{\n{}\n}}\n", lines.join("\n"));
     let kubernetes = FakeKubernetes::start()?;
-    let server = ServerFixture::start_with(&corefile, |launch, _| {
+    let server = TestServer::start_with(&corefile, |launch, _| {
         let launch = launch.args(["-log-format", "text"]).file("zone", ZONE);
         let launch = launch.file("kubeconfig", &kubernetes.kubeconfig());
         launch.file("db.auto.example", ZONE)

@@ -11,9 +11,9 @@ use nix::unistd::mkfifo;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::ServerFixture;
+use crate::server::TestServer;
 
 /// A Corefile that is checked for changes every two seconds.
 const WATCHED: &str = ".:@dns {
@@ -30,7 +30,7 @@ const WATCHED: &str = ".:@dns {
 
 #[test]
 fn a_broken_file_is_logged_and_counted_once_and_changes_nothing() -> anyhow::Result<()> {
-    let server = ServerFixture::start(WATCHED)?;
+    let server = TestServer::start(WATCHED)?;
 
     server.rewrite(&WATCHED.replace("hosts {", "hostss {"))?;
     server.await_count("plugin/reload: Corefile changed but reload failed: ", 1)?;
@@ -73,7 +73,7 @@ fn a_broken_file_is_logged_and_counted_once_and_changes_nothing() -> anyhow::Res
 
 #[test]
 fn a_failure_after_a_signal_is_not_logged_again_by_the_timer() -> anyhow::Result<()> {
-    let server = ServerFixture::start(WATCHED)?;
+    let server = TestServer::start(WATCHED)?;
     for (text, count) in [
         (WATCHED.replace("hosts {", "hostss {"), 1.0),
         (
@@ -83,7 +83,7 @@ fn a_failure_after_a_signal_is_not_logged_again_by_the_timer() -> anyhow::Result
     ] {
         server.rewrite(&text)?;
         server.process.signal(Signal::SIGHUP)?;
-        wait_for(|| (server.metric("coredns_reload_failed_total").ok()? >= count).then_some(()));
+        eventually(|| (server.metric("coredns_reload_failed_total").ok()? >= count).then_some(()));
         pause(Duration::from_millis(2500));
         let counted = server.metric("coredns_reload_failed_total")?;
         ensure!(counted == count, "{counted}:\n{}", server.output());
@@ -96,7 +96,7 @@ fn a_failure_after_a_signal_is_not_logged_again_by_the_timer() -> anyhow::Result
 
 #[test]
 fn a_file_that_is_emptied_or_removed_is_refused() -> anyhow::Result<()> {
-    let server = ServerFixture::start(WATCHED)?;
+    let server = TestServer::start(WATCHED)?;
     let path = server.process.directory().join("Corefile");
     fs::write(&path, "")?;
     server.await_count("there is no server block", 1)?;
@@ -115,7 +115,7 @@ fn a_file_that_is_emptied_or_removed_is_refused() -> anyhow::Result<()> {
 
 #[test]
 fn a_failure_to_open_a_port_or_file_leaves_the_old_configuration_running() -> anyhow::Result<()> {
-    let server = ServerFixture::start(WATCHED)?;
+    let server = TestServer::start(WATCHED)?;
     let taken = free_port();
     let other = UdpSocket::bind((Ipv4Addr::LOCALHOST, taken))?;
     let free = free_port();
@@ -153,7 +153,7 @@ fn a_failure_to_open_a_port_or_file_leaves_the_old_configuration_running() -> an
 }
 
 /// Fails unless the server still serves its initial configuration.
-fn ensure_as_before(server: &ServerFixture) -> anyhow::Result<()> {
+fn ensure_as_before(server: &TestServer) -> anyhow::Result<()> {
     let address = server.ports.address("a.example")?;
     ensure!(address == Some([192, 0, 2, 1].into()), "{address:?}");
     ensure!(
@@ -177,7 +177,7 @@ fn ensure_as_before(server: &ServerFixture) -> anyhow::Result<()> {
 #[test]
 fn a_named_pipe_in_place_of_a_file_blocks_neither_reloads_nor_the_stop() -> anyhow::Result<()> {
     const GOOD: &str = ".:@dns {\n bind 127.0.0.1\n whoami\n}\n";
-    let mut server = ServerFixture::start(GOOD)?;
+    let mut server = TestServer::start(GOOD)?;
     let directory = server.process.directory().to_owned();
     mkfifo(&directory.join("pipe"), Mode::S_IRWXU)?;
     let reload = |case: &str| {
@@ -185,8 +185,9 @@ fn a_named_pipe_in_place_of_a_file_blocks_neither_reloads_nor_the_stop() -> anyh
         let ends = || count("old configuration stays") + count("Reloading complete");
         let (before, refusals) = (ends(), count("not a regular file"));
         server.process.signal(Signal::SIGUSR1)?;
-        let refused =
-            wait_for(|| (ends() > before && count("not a regular file") > refusals).then_some(()));
+        let refused = eventually(|| {
+            (ends() > before && count("not a regular file") > refusals).then_some(())
+        });
         ensure!(refused.is_some(), "{case}: {}", server.output());
         Ok(())
     };

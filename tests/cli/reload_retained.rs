@@ -9,11 +9,11 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::ServerFixture;
-use super::fixture::ServerPorts;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn containers_are_kept_without_querying_docker_again() -> anyhow::Result<()> {
@@ -37,7 +37,7 @@ async fn containers_are_kept_without_querying_docker_again() -> anyhow::Result<(
 ",
         docker.path().display()
     );
-    let server = ServerFixture::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     server.ports.await_address("app.example", [192, 0, 2, 5])?;
     let subscriptions = || {
         let requests = docker.requests();
@@ -86,7 +86,7 @@ fn hosts_files_are_kept() -> anyhow::Result<()> {
     }
 }
 ";
-    let server = ServerFixture::start_with(corefile, |launch, _| {
+    let server = TestServer::start_with(corefile, |launch, _| {
         launch
             .args(["-log-format", "text"])
             .file("names", "192.0.2.1 a.example\n")
@@ -116,7 +116,7 @@ fn files_of_traefik_are_kept() -> anyhow::Result<()> {
 }
 ";
     let rule = "http: { routers: { r: { rule: 'Host(`a.example`)' } } }\n";
-    let server = ServerFixture::start_with(corefile, |launch, _| {
+    let server = TestServer::start_with(corefile, |launch, _| {
         launch
             .args(["-log-format", "text"])
             .file("rules/a.yml", rule)
@@ -135,7 +135,7 @@ fn files_of_traefik_are_kept() -> anyhow::Result<()> {
     server.await_count("Reloading complete", 2)?;
     server.ports.await_address("a.example", [192, 0, 2, 6])?;
     let records = || server.metric("coredns_traefik_externals_records_total");
-    let settled = wait_for(|| (records().ok()? == 1.0).then_some(()));
+    let settled = eventually(|| (records().ok()? == 1.0).then_some(()));
     ensure!(settled.is_some(), "{:?}", records());
     Ok(())
 }
@@ -147,7 +147,7 @@ async fn a_cache_is_kept_unless_what_it_depends_on_changed() -> anyhow::Result<(
         ".:@dns {{\n bind 127.0.0.1\n prometheus 127.0.0.1:@metrics\n forward . {}\n cache 30\n}}\n",
         upstream.addr()
     );
-    let server = ServerFixture::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     let query = || server.ports.client().query("a.example", RecordType::A);
     query()?;
     ensure!(
@@ -195,7 +195,7 @@ async fn a_source_that_is_dropped_is_withdrawn() -> anyhow::Result<()> {
         docker.path().display()
     );
     let without = ".:@dns {\n bind 127.0.0.1\n prometheus 127.0.0.1:@metrics\n whoami\n}\n";
-    let server = ServerFixture::start(&with)?;
+    let server = TestServer::start(&with)?;
     server.ports.await_address("app.example", [192, 0, 2, 5])?;
     for number in 0..2 {
         server.rewrite(without)?;
@@ -208,7 +208,7 @@ async fn a_source_that_is_dropped_is_withdrawn() -> anyhow::Result<()> {
         tokio::time::timeout(Duration::from_secs(5), docker.subscribed(0))
             .await
             .context("the engine is still followed")?;
-        wait_for(|| (server.metric("portolan_table_names").ok()? == 0.0).then_some(()))
+        eventually(|| (server.metric("portolan_table_names").ok()? == 0.0).then_some(()))
             .with_context(|| format!("names are left:\n{:?}", server.metrics()))?;
         server.rewrite(&with)?;
         server.process.signal(Signal::SIGHUP)?;
@@ -251,7 +251,7 @@ async fn reloads_leave_no_sockets_threads_or_series_behind() -> anyhow::Result<(
         docker.path().display(),
         upstream.addr()
     );
-    let server = ServerFixture::start_with(&corefile.replace("TTL", "60"), |launch, _| {
+    let server = TestServer::start_with(&corefile.replace("TTL", "60"), |launch, _| {
         launch
             .args(["-log-format", "text"])
             .file("names", "192.0.2.1 a.example\n")
@@ -283,7 +283,7 @@ async fn reloads_leave_no_sockets_threads_or_series_behind() -> anyhow::Result<(
         }
     }
     let (files, threads, lines) = first.context("no second reload")?;
-    let settled = wait_for(|| {
+    let settled = eventually(|| {
         let now = (count("fd").ok()?, count("task").ok()?, series().ok()?);
         (now.0 <= files + 2 && now.1 <= threads + 1 && now.2 <= lines + 10).then_some(())
     });

@@ -3,7 +3,7 @@
 
 use portolan_testkit::process::Signal;
 
-use super::fixture::ServerFixture;
+use crate::server::TestServer;
 
 #[test]
 fn a_block_with_many_zones_and_forwards_starts_and_reloads() -> anyhow::Result<()> {
@@ -20,7 +20,7 @@ fn a_block_with_many_zones_and_forwards_starts_and_reloads() -> anyhow::Result<(
             forwards.join("\n")
         )
     };
-    let server = ServerFixture::start(&corefile(1))?;
+    let server = TestServer::start(&corefile(1))?;
     server.ports.await_address("a.z7.example", [192, 0, 2, 1])?;
     server.rewrite(&corefile(2))?;
     server.process.signal(Signal::SIGHUP)?;

@@ -17,13 +17,14 @@ use portolan_testkit::process::Signal;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
-use super::fixture::ServerFixture;
 use super::fixture::ensure_rcode;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// A Corefile with all admin endpoints and a `LAMEDUCK` placeholder for the lame-duck time.
@@ -40,6 +41,12 @@ const WITH_LAMEDUCK: &str = ".:@dns {
 }
 ";
 
+/// The time for which a stopping server waits for busy connections.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time for which a reload waits for a new source.
+const RELOAD_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// A server without a lame-duck time.
 const PLAIN: &str = ".:@dns {
     bind 127.0.0.1
@@ -52,7 +59,7 @@ const PLAIN: &str = ".:@dns {
 #[test]
 fn after_sigterm_the_server_is_unready_but_answers_during_the_lame_duck_time() -> anyhow::Result<()>
 {
-    let mut server = ServerFixture::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "1500ms"))?;
+    let mut server = TestServer::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "3s"))?;
     ensure!(
         server.ready()? == (200, "OK".to_owned()),
         "{:?}",
@@ -67,7 +74,7 @@ fn after_sigterm_the_server_is_unready_but_answers_during_the_lame_duck_time() -
         .wait_for_line("[INFO] SIGTERM: Shutting down servers then terminating")?;
     server
         .process
-        .wait_for_line("[INFO] plugin/health: Going into lameduck mode for 1.5s")?;
+        .wait_for_line("[INFO] plugin/health: Going into lameduck mode for 3s")?;
     ensure!(
         server.ready()? == (503, "Shutting down".to_owned()),
         "{:?}",
@@ -85,7 +92,7 @@ fn after_sigterm_the_server_is_unready_but_answers_during_the_lame_duck_time() -
     let status = server.process.wait()?;
     ensure!(status.code() == Some(0), "{status}\n{}", server.output());
     ensure!(
-        start.elapsed() >= Duration::from_millis(1500),
+        start.elapsed() >= Duration::from_secs(3),
         "{:?}",
         start.elapsed()
     );
@@ -94,7 +101,7 @@ fn after_sigterm_the_server_is_unready_but_answers_during_the_lame_duck_time() -
 
 #[test]
 fn sigint_ends_the_server() -> anyhow::Result<()> {
-    let mut server = ServerFixture::start(PLAIN)?;
+    let mut server = TestServer::start(PLAIN)?;
     server.process.signal(Signal::SIGINT)?;
     let status = server.process.wait()?;
     ensure!(status.code() == Some(0), "{status}");
@@ -109,7 +116,7 @@ fn sigint_ends_the_server() -> anyhow::Result<()> {
 #[test]
 fn a_second_sigint_does_not_wait_for_the_lame_duck_time() -> anyhow::Result<()> {
     for first in [Signal::SIGINT, Signal::SIGTERM] {
-        let mut server = ServerFixture::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "1m"))?;
+        let mut server = TestServer::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "1m"))?;
         server.process.signal(first)?;
         server
             .process
@@ -124,7 +131,7 @@ fn a_second_sigint_does_not_wait_for_the_lame_duck_time() -> anyhow::Result<()> 
 #[test]
 fn sigquit_ends_the_server_at_once() -> anyhow::Result<()> {
     for lame in [false, true] {
-        let mut server = ServerFixture::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "1m"))?;
+        let mut server = TestServer::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "1m"))?;
         if lame {
             server.process.signal(Signal::SIGTERM)?;
             server.process.wait_for_line("Going into lameduck mode")?;
@@ -139,7 +146,7 @@ fn sigquit_ends_the_server_at_once() -> anyhow::Result<()> {
 #[test]
 fn timing_idle_connections_do_not_delay_shutdown() -> anyhow::Result<()> {
     for signal in [Signal::SIGQUIT, Signal::SIGTERM] {
-        let mut server = ServerFixture::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "0s"))?;
+        let mut server = TestServer::start(&WITH_LAMEDUCK.replace("LAMEDUCK", "0s"))?;
         let mut scraper = TcpStream::connect((Ipv4Addr::LOCALHOST, server.ports.metrics))?;
         scraper.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")?;
         ensure!(scraper.read(&mut [0; 16])? > 0, "no answer");
@@ -150,7 +157,7 @@ fn timing_idle_connections_do_not_delay_shutdown() -> anyhow::Result<()> {
         let taken = start.elapsed();
         ensure!(status.code() == Some(0), "{status}");
         ensure!(
-            taken < Duration::from_millis(1500),
+            taken < time_limit(Duration::from_millis(1500)).min(DRAIN_TIMEOUT),
             "{signal}: {taken:?}\n{}",
             server.output()
         );
@@ -161,7 +168,7 @@ fn timing_idle_connections_do_not_delay_shutdown() -> anyhow::Result<()> {
 
 #[test]
 fn signals_that_reload_keep_the_process() -> anyhow::Result<()> {
-    let server = ServerFixture::start(PLAIN)?;
+    let server = TestServer::start(PLAIN)?;
     let signals = [Signal::SIGHUP, Signal::SIGUSR1, Signal::SIGUSR2];
     for (signal, last) in signals.into_iter().zip(11..) {
         server.rewrite(&PLAIN.replace("192.0.2.1", &format!("192.0.2.{last}")))?;
@@ -180,7 +187,7 @@ fn signals_that_reload_keep_the_process() -> anyhow::Result<()> {
 fn a_signal_right_after_the_banner_is_handled() -> anyhow::Result<()> {
     // Scripts wait for the banner; a signal must not kill the server then.
     for _ in 0..5 {
-        let mut server = ServerFixture::start(PLAIN)?;
+        let mut server = TestServer::start(PLAIN)?;
         server.process.signal(Signal::SIGUSR1)?;
         server.process.signal(Signal::SIGHUP)?;
         server.process.wait_for_line("Reloading complete")?;
@@ -200,13 +207,13 @@ async fn a_query_in_flight_is_answered_after_sigterm() -> anyhow::Result<()> {
     .await?;
     for transport in [DnsClient::udp, DnsClient::tcp] {
         let before = upstream.count_without_probes();
-        let mut server = ServerFixture::start(&format!(
+        let mut server = TestServer::start(&format!(
             ".:@dns {{\n bind 127.0.0.1\n forward . {} {{\n max_fails 0\n }}\n}}\n",
             upstream.addr()
         ))?;
         let client = transport(server.ports.server());
         let query_thread = thread::spawn(move || client.query("slow.example", RecordType::A));
-        wait_for(|| (upstream.count_without_probes() > before).then_some(()))
+        eventually(|| (upstream.count_without_probes() > before).then_some(()))
             .context("the upstream is not asked")?;
 
         server.process.signal(Signal::SIGTERM)?;
@@ -227,14 +234,15 @@ async fn timing_a_blocked_reload_does_not_delay_shutdown() -> anyhow::Result<()>
     let directory = tempfile::tempdir()?;
     let docker = FakeDocker::start(directory.path().join("docker.sock"))?;
     docker.control().delay_lists(Duration::from_secs(60));
-    let mut server = ServerFixture::start(PLAIN)?;
+    let mut server = TestServer::start(PLAIN)?;
     server.rewrite(&format!(
         ".:@dns {{\n bind 127.0.0.1\n docker-cluster {{\n docker_socket unix://{}\n host_ip \
          192.0.2.1\n fallthrough\n }}\n hosts {{\n 192.0.2.1 a.example\n }}\n}}\n",
         docker.path().display()
     ))?;
+    let reload_start = clock();
     server.process.signal(Signal::SIGUSR1)?;
-    wait_for(|| (!docker.requests().is_empty()).then_some(())).context("Docker is not asked")?;
+    eventually(|| (!docker.requests().is_empty()).then_some(())).context("Docker is not asked")?;
     pause(Duration::from_millis(100));
     // The old configuration keeps serving in the meantime.
     server.ports.await_address("a.example", [192, 0, 2, 1])?;
@@ -249,7 +257,8 @@ async fn timing_a_blocked_reload_does_not_delay_shutdown() -> anyhow::Result<()>
 
     ensure!(status.code() == Some(0), "{status}\n{}", server.output());
     ensure!(
-        start.elapsed() < Duration::from_secs(3),
+        start.elapsed() < time_limit(Duration::from_secs(3))
+            && reload_start.elapsed() < RELOAD_LOAD_TIMEOUT,
         "{:?}",
         start.elapsed()
     );
@@ -269,7 +278,7 @@ async fn timing_a_blocked_start_can_be_interrupted() -> anyhow::Result<()> {
                 resolver.addr()
             ))
             .start()?;
-        wait_for(|| (resolver.count() > before).then_some(())).context("nobody is asked")?;
+        eventually(|| (resolver.count() > before).then_some(())).context("nobody is asked")?;
         let start = clock();
         process.signal(signal)?;
         let status = process.wait()?;
@@ -278,8 +287,13 @@ async fn timing_a_blocked_start_can_be_interrupted() -> anyhow::Result<()> {
             "{signal}: {status} {:?}",
             process.lines()
         );
+        let lines = process.lines();
         ensure!(
-            start.elapsed() < Duration::from_millis(1500),
+            !lines.concat().contains("Portolan-"),
+            "the start went on: {lines:?}"
+        );
+        ensure!(
+            start.elapsed() < time_limit(Duration::from_millis(1500)),
             "{:?}",
             start.elapsed()
         );

@@ -6,13 +6,13 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::BINARY;
 use super::fixture::CommandOutput;
-use super::fixture::ServerFixture;
 use super::fixture::run_to_completion;
 use crate::observe::http;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// A Corefile with one local name and an upstream on a closed port.
@@ -28,14 +28,14 @@ const COREFILE: &str = ".:@dns {
 ";
 
 /// Starts the server and returns it with the address of its dead upstream.
-fn start() -> anyhow::Result<(ServerFixture, String)> {
+fn start() -> anyhow::Result<(TestServer, String)> {
     let dead_upstream = free_port().to_string();
-    let server = ServerFixture::start(&COREFILE.replace("@nobody", &dead_upstream))?;
+    let server = TestServer::start(&COREFILE.replace("@nobody", &dead_upstream))?;
     Ok((server, format!("127.0.0.1:{dead_upstream}")))
 }
 
 /// Runs a CLI command against the server.
-fn run_against(server: &ServerFixture, arguments: &[&str]) -> anyhow::Result<CommandOutput> {
+fn run_against(server: &TestServer, arguments: &[&str]) -> anyhow::Result<CommandOutput> {
     let mut command = Command::new(BINARY);
     let at = format!("127.0.0.1:{}", server.ports.health);
     command.args(arguments).args(["--at", &at]);
@@ -53,7 +53,7 @@ fn an_upstream_that_is_down_is_in_the_list_and_in_the_exit_code() -> anyhow::Res
     );
     ensure!(fresh.stdout == expected, "{fresh:?}");
     ensure!(fresh.code == Some(0), "{fresh:?}");
-    let down = wait_for(|| {
+    let down = eventually(|| {
         drop(server.ports.try_query("www.example.org"));
         let output = run_against(&server, &["upstreams", "--json"]).ok()?;
         (output.code == Some(4)).then_some(output)
@@ -87,7 +87,7 @@ fn top_shows_the_server_until_q_is_pressed() -> anyhow::Result<()> {
     );
     tmux(&["new-session", "-d", "-x", "100", "-y", "30", &line])?.ensure_code(0)?;
     let shows = |text: &str| {
-        let matching_screen = wait_for(|| {
+        let matching_screen = eventually(|| {
             let screen = tmux(&["capture-pane", "-p"]).ok()?.stdout;
             screen.contains(text).then_some(screen)
         });

@@ -7,7 +7,7 @@ use portolan_testkit::process::Signal;
 use serde_json::Value;
 
 use super::fixture::BINARY;
-use super::fixture::ServerFixture;
+use crate::server::TestServer;
 
 const COREFILE: &str = ".:@dns {
     bind 127.0.0.1
@@ -40,7 +40,7 @@ type ExpectedWarning = (&'static str, u64, &'static str);
 
 #[test]
 fn warnings_of_a_corefile_its_imports_and_the_environment_have_a_position() -> anyhow::Result<()> {
-    let server = ServerFixture::start_with(COREFILE, |launch, _| {
+    let server = TestServer::start_with(COREFILE, |launch, _| {
         launch
             .env("JOYRIDE_NXDOMAIN_ENABLED", "true")
             .file("more.conf", "\ncache 60s\n")
@@ -60,7 +60,7 @@ fn warnings_of_a_corefile_its_imports_and_the_environment_have_a_position() -> a
 
 #[test]
 fn warnings_of_a_toml_file_have_a_position() -> anyhow::Result<()> {
-    let server = ServerFixture::start_with(COREFILE, |launch, ports| {
+    let server = TestServer::start_with(COREFILE, |launch, ports| {
         let launch = launch.file("a.toml", &ports.fill(TOML));
         launch.args(["--config", "a.toml"])
     })?;
@@ -75,7 +75,7 @@ fn warnings_of_a_toml_file_have_a_position() -> anyhow::Result<()> {
 }
 
 fn ensure_logged_at_start_and_reload(
-    server: &ServerFixture,
+    server: &TestServer,
     expected: &[ExpectedWarning],
 ) -> anyhow::Result<()> {
     await_logged(server, expected, 1)?;
@@ -85,7 +85,7 @@ fn ensure_logged_at_start_and_reload(
 
 /// Waits until each warning has been logged `count` times, each time with its position.
 fn await_logged(
-    server: &ServerFixture,
+    server: &TestServer,
     expected: &[ExpectedWarning],
     count: usize,
 ) -> anyhow::Result<()> {
@@ -106,7 +106,7 @@ fn await_logged(
 /// Checks that `check` and `check --json` report the same positions for all warnings, and that the
 /// expected warnings are among them.
 fn ensure_checked(
-    server: &ServerFixture,
+    server: &TestServer,
     file: &str,
     expected: &[ExpectedWarning],
 ) -> anyhow::Result<()> {

@@ -3,13 +3,14 @@
 use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::EngineFixture;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run_to_completion;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// A Corefile with one name and a placeholder for the test's `console` directive.
 const COREFILE: &str = ".:@dns {
@@ -25,12 +26,12 @@ const COREFILE: &str = ".:@dns {
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 /// Starts a server with a `console`.
-fn start(console: &str) -> anyhow::Result<ServerFixture> {
+fn start(console: &str) -> anyhow::Result<TestServer> {
     let corefile = COREFILE.replace("@console", console);
-    ServerFixture::start_with(&corefile, |launch, _| launch.file("token", TOKEN))
+    TestServer::start_with(&corefile, |launch, _| launch.file("token", TOKEN))
 }
 
-/// Returns the HTTP status for `path` when requested with this `HostShell` header.
+/// Returns the HTTP status for `path` when requested with this `Host` header.
 fn status(port: u16, host: &str, path: &str, fields: &[&str]) -> anyhow::Result<u16> {
     Ok(http::request_with_host(port, host, "GET", path, fields)?.status)
 }
@@ -102,7 +103,7 @@ fn a_reload_can_move_or_disable_the_console() -> anyhow::Result<()> {
     server
         .process
         .signal(portolan_testkit::process::Signal::SIGHUP)?;
-    let gone = portolan_testkit::process::wait_for(|| pages(other).is_err().then_some(()));
+    let gone = eventually(|| pages(other).is_err().then_some(()));
     ensure!(
         gone.is_some() && pages(health)? == 404,
         "{}",
@@ -193,7 +194,7 @@ fn a_client_that_acl_restricts_cannot_read() -> anyhow::Result<()> {
 #[test]
 fn a_cross_origin_request_causes_no_upstream_query() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
-    let server = ServerFixture::start(&format!(
+    let server = TestServer::start(&format!(
         ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nforward . {}\n}}",
         upstream.addr()
     ))?;

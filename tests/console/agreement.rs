@@ -10,7 +10,7 @@ use anyhow::ensure;
 use hickory_proto::op::Message;
 use hickory_proto::op::Query;
 use portolan_proto::Rcode;
-use portolan_testkit::process::TEST_TIMEOUT;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;

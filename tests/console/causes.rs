@@ -6,15 +6,15 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::EngineFixture;
 use super::fixture::member;
 use super::lists::api_get;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::await_explanation;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -97,9 +97,7 @@ fn names_of_another_member_are_attributed_to_it_even_when_it_is_unreachable() ->
     // The member is killed without leaving, so detection takes several probes.
     drop(attic);
     let is_gone = || (api_get(&server, "status").ok()?["names"] == 1).then_some(());
-    (0..6)
-        .find_map(|_| wait_for(is_gone))
-        .context("its names stay")?;
+    eventually(is_gone).context("its names stay")?;
     await_explanation(
         server.ports.health,
         "name=wiki.example.org",
@@ -181,7 +179,7 @@ fn status_reports_an_upstream_as_answering_after_its_first_response() -> anyhow:
     let server = engine.serve(&format!("forward . {}", upstream.addr()), &[])?;
     let await_status = |text: &'static str| {
         let status = || api_get(&server, "status").ok();
-        wait_for(|| status().filter(|it| it.to_string().contains(text))).context(text)
+        eventually(|| status().filter(|it| it.to_string().contains(text))).context(text)
     };
     await_status("The upstream has not been queried yet.")?;
     server.ports.address("www.example.net")?;
@@ -233,7 +231,7 @@ fn names_in_unread_labels_get_a_hint() -> anyhow::Result<()> {
         engine.0.control().run(container);
         let server = engine.serve("", &[])?;
         let explain = || api_get(&server, &format!("explain?{APP_QUERY}")).ok();
-        wait_for(|| explain().filter(|it| it.to_string().contains(hint))).context(hint)?;
+        eventually(|| explain().filter(|it| it.to_string().contains(hint))).context(hint)?;
     }
     Ok(())
 }
@@ -245,7 +243,7 @@ fn a_zone_file_with_a_forgotten_dot_gets_hints() -> anyhow::Result<()> {
     let server = engine.serve("file db example.org", &[("db", &zone)])?;
     let at = format!("--at=127.0.0.1:{}", server.ports.health);
     let explain = || run(&["explain", "app.example.org", &at], &[]).ok();
-    wait_for(|| explain().filter(|it| it.stdout.contains("final dot"))).context("no hint")?;
+    eventually(|| explain().filter(|it| it.stdout.contains("final dot"))).context("no hint")?;
     ensure!(
         run(&["records", &at], &[])?
             .stdout
@@ -256,9 +254,9 @@ fn a_zone_file_with_a_forgotten_dot_gets_hints() -> anyhow::Result<()> {
 }
 
 /// Starts a server whose only source is a `docker-cluster` with these properties.
-fn start(engine: &EngineFixture, properties: &str) -> anyhow::Result<ServerFixture> {
+fn start(engine: &EngineFixture, properties: &str) -> anyhow::Result<TestServer> {
     let socket = engine.0.property();
-    ServerFixture::start(&format!(
+    TestServer::start(&format!(
         ".:@dns {{\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n\
          docker-cluster {{\n{socket}\n{properties}\n}}\n}}\n"
     ))

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use crate::cli::fixture::BINARY;
@@ -124,7 +124,7 @@ fn explain_works_in_a_read_only_container() -> anyhow::Result<()> {
         "explain",
         "nas.example.org",
     ];
-    let output = wait_for(|| docker(&explain).ok());
+    let output = eventually(|| docker(&explain).ok());
     let output = output.with_context(|| format!("{:?}", docker(&explain)))?;
     let expected = "nas.example.org is 192.0.2.1. The answer comes from line 3 of /Corefile.\n";
     ensure!(output.starts_with(expected), "{output}");
@@ -140,7 +140,7 @@ fn the_joyride_corefile_serves_the_console_on_its_health_port() -> anyhow::Resul
     let container = ServerContainer::start("joyride", COREFILE_CLUSTER, &options)?;
     let port = docker(&["port", &container.name, "5454/tcp"])?;
     let port = port.trim().rsplit(':').next().context("no port")?.parse()?;
-    let page = wait_for(|| {
+    let page = eventually(|| {
         http::get(port, "/")
             .ok()
             .filter(|(status, _)| *status == 200)

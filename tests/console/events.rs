@@ -10,13 +10,15 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use serde_json::Value;
 
-use super::time_limit;
-use crate::cli::fixture::ServerFixture;
+use super::for_this_build;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// A server with names of a file.
 const COREFILE: &str = ".:@dns {
@@ -79,14 +81,14 @@ impl EventStreamClient {
 }
 
 /// Starts a server with one name.
-fn start() -> anyhow::Result<ServerFixture> {
-    ServerFixture::start_with(COREFILE, |launch, _| {
+fn start() -> anyhow::Result<TestServer> {
+    TestServer::start_with(COREFILE, |launch, _| {
         launch.file("hosts.txt", "192.0.2.1 first.example.org\n")
     })
 }
 
 /// Atomically replaces the hosts file.
-fn write(server: &ServerFixture, names: &str) -> anyhow::Result<()> {
+fn write(server: &TestServer, names: &str) -> anyhow::Result<()> {
     let directory = server.process.directory();
     fs::write(directory.join("draft"), names)?;
     Ok(fs::rename(
@@ -154,7 +156,7 @@ fn timing_many_event_streams_do_not_delay_other_requests() -> anyhow::Result<()>
     let (status, _) = http::get(port, "/health")?;
     let taken = begin.elapsed();
     ensure!(
-        status == 200 && taken < time_limit(Duration::from_millis(100)),
+        status == 200 && taken < time_limit(for_this_build(Duration::from_millis(100))),
         "{taken:?}"
     );
     drop(idle);
@@ -166,13 +168,13 @@ fn timing_many_event_streams_do_not_delay_other_requests() -> anyhow::Result<()>
     }
     // Closing a stream frees its slot.
     drop(listeners.pop());
-    let found =
-        portolan_testkit::process::wait_for(|| EventStreamClient::start(port, "", "").ok()?.ok());
+    let found = eventually(|| EventStreamClient::start(port, "", "").ok()?.ok());
     ensure!(found.is_some(), "no place is free");
     let begin = clock();
     server.end()?;
+    // A server that waited for the streams would take its drain timeout of five seconds.
     ensure!(
-        begin.elapsed() < Duration::from_secs(2),
+        begin.elapsed() < time_limit(Duration::from_secs(2)).min(Duration::from_secs(5)),
         "streams hold a stop up"
     );
     Ok(())

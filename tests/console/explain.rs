@@ -7,17 +7,18 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use serde_json::Value;
 
 use super::fixture::EngineFixture;
-use super::time_limit;
+use super::for_this_build;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run_to_completion;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::check;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// Server blocks that each have one directive that affects responses.
 const COREFILE: &str = ".:@dns {
@@ -66,7 +67,7 @@ view.example:@dns {
 fn explanations_of_other_directives_match_the_responses() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let address = upstream.addr().to_string();
-    let server = ServerFixture::start(&COREFILE.replace("UPSTREAM", &address))?;
+    let server = TestServer::start(&COREFILE.replace("UPSTREAM", &address))?;
     let port = server.ports.health;
     let forwarded =
         format!("www.example.net is looked up upstream. The query is sent to {address}.");
@@ -147,7 +148,7 @@ fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
 ",
         engine.host()
     );
-    let server = ServerFixture::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     server
         .ports
         .await_address("c499.example.org", [192, 0, 2, 10])?;
@@ -159,13 +160,16 @@ fn timing_an_explanation_does_not_wait_for_long() -> anyhow::Result<()> {
         Ok((begin.elapsed(), body))
     };
     let (taken, _) = explain("c7")?;
-    ensure!(taken < time_limit(Duration::from_millis(200)), "{taken:?}");
+    ensure!(
+        taken < time_limit(for_this_build(Duration::from_millis(200))),
+        "{taken:?}"
+    );
     // The last container list is cached for two seconds.
     portolan_testkit::process::pause(Duration::from_millis(2_100));
     engine.hang();
     let (taken, body) = explain("nobody")?;
     // One second of this is the timeout for the engine.
-    let limit = Duration::from_secs(1) + time_limit(Duration::from_millis(100));
+    let limit = Duration::from_secs(1) + time_limit(for_this_build(Duration::from_millis(100)));
     ensure!(taken < limit, "{taken:?}");
     ensure!(body.contains("Docker has not answered in time"), "{body}");
     Ok(())
@@ -189,12 +193,12 @@ fn control_characters_and_html_in_labels_are_escaped() -> anyhow::Result<()> {
 ",
         engine.host()
     );
-    let server = ServerFixture::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     let port = server.ports.health;
     let has_escaped_label = |body: &str| body.contains("\\u{1b}[31m") && body.contains("alert(1)");
     let path = "/explain?name=evil.example.org";
     let page =
-        wait_for(|| Some(http::get(port, path).ok()?.1).filter(|page| has_escaped_label(page)));
+        eventually(|| Some(http::get(port, path).ok()?.1).filter(|page| has_escaped_label(page)));
     let page = page.with_context(|| format!("{:?}", http::get(port, path)))?;
     let mut command = Command::new(BINARY);
     command.args([

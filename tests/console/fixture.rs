@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use crate::cli::fixture::ServerFixture;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// A fake Docker Engine with helpers for starting containers and servers in console tests.
 pub(crate) struct EngineFixture(pub(crate) FakeEngine);
@@ -23,10 +22,10 @@ pub(crate) struct EngineFixture(pub(crate) FakeEngine);
 pub(super) struct ConsoleFixture {
     /// A short name for the scenario.
     pub(super) state: &'static str,
-    pub(super) server: ServerFixture,
+    pub(super) server: TestServer,
     pub(super) engine: EngineFixture,
     /// The cluster peer and its engine, while it is running.
-    other: Option<(ServerFixture, EngineFixture)>,
+    other: Option<(TestServer, EngineFixture)>,
     _upstreams: Vec<ScriptedUpstream>,
 }
 
@@ -73,9 +72,6 @@ const HOSTS: &str = "192.168.1.1 router.example.org
 /// The names of the containers, which are also the first labels of their DNS names.
 const CONTAINERS: [&str; 5] = ["immich", "grafana", "paperless", "jellyfin", "home"];
 
-/// The time allowed for reaching a state. Detecting an unreachable member takes the longest.
-const STATE_TIMEOUT: Duration = Duration::from_secs(40);
-
 impl EngineFixture {
     pub(crate) fn start() -> anyhow::Result<Self> {
         FakeEngine::in_temp_dir().map(Self)
@@ -108,11 +104,7 @@ impl EngineFixture {
 
     /// Starts a server for this engine's containers. `lines` start at line 10 of the Corefile, and
     /// `files` are created in its directory.
-    pub(crate) fn serve(
-        &self,
-        lines: &str,
-        files: &[(&str, &str)],
-    ) -> anyhow::Result<ServerFixture> {
+    pub(crate) fn serve(&self, lines: &str, files: &[(&str, &str)]) -> anyhow::Result<TestServer> {
         self.serve_with("fallthrough", lines, files)
     }
 
@@ -122,7 +114,7 @@ impl EngineFixture {
         properties: &str,
         lines: &str,
         files: &[(&str, &str)],
-    ) -> anyhow::Result<ServerFixture> {
+    ) -> anyhow::Result<TestServer> {
         let corefile = format!(
             ".:@dns {{
     bind 127.0.0.1
@@ -138,7 +130,7 @@ impl EngineFixture {
 ",
             self.host()
         );
-        ServerFixture::start_with(&corefile, |launch, _| {
+        TestServer::start_with(&corefile, |launch, _| {
             files
                 .iter()
                 .fold(launch, |launch, (name, text)| launch.file(name, text))
@@ -286,7 +278,7 @@ impl ConsoleFixture {
         };
         let hosts = if plan.has_names { HOSTS } else { "" };
         let start = |corefile: &str| {
-            ServerFixture::start_with(corefile, |launch, _| launch.file("hosts", hosts))
+            TestServer::start_with(corefile, |launch, _| launch.file("hosts", hosts))
         };
         let other = match plan.has_other {
             true => {
@@ -331,18 +323,18 @@ impl ConsoleFixture {
 
     /// Waits until the status title starts with `expected`.
     fn await_title(self, expected: &str) -> anyhow::Result<Self> {
-        let begin = clock();
-        let mut last = Value::Null;
-        while begin.elapsed() < STATE_TIMEOUT {
+        eventually(|| {
             let (_, body) = http::get(self.server.ports.health, "/api/v1/status")?;
-            last = serde_json::from_str(&body).context("no status")?;
-            let title = last["title"].as_str().unwrap_or_default();
-            if title.starts_with(expected) && last["state"] != "starting" {
-                return Ok(self);
-            }
-            pause(Duration::from_millis(100));
-        }
-        anyhow::bail!("{} is not {expected:?}: {last:#}", self.state)
+            let status: Value = serde_json::from_str(&body).context("no status")?;
+            let title = status["title"].as_str().unwrap_or_default();
+            anyhow::ensure!(
+                title.starts_with(expected) && status["state"] != "starting",
+                "{} is not {expected:?}: {status:#}",
+                self.state
+            );
+            Ok(())
+        })?;
+        Ok(self)
     }
 }
 

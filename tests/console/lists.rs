@@ -5,13 +5,13 @@ use std::fs;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::schema::OpenApiDocument;
-use crate::cli::fixture::ServerFixture;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// A Corefile with local names that forwards other queries to two upstreams.
 const COREFILE: &str = ".:@dns {
@@ -39,16 +39,16 @@ const HOSTS: &str = "192.0.2.1 first.example.org
 192.0.2 bad.example.org
 ";
 
-fn start(upstreams: &[ScriptedUpstream; 2]) -> anyhow::Result<ServerFixture> {
+fn start(upstreams: &[ScriptedUpstream; 2]) -> anyhow::Result<TestServer> {
     let [first, second] = upstreams.each_ref().map(|it| it.addr().to_string());
     let corefile = COREFILE
         .replace("@first", &first)
         .replace("@second", &second);
-    ServerFixture::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))
+    TestServer::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))
 }
 
 /// Fetches a path below `/api/v1/` and returns its JSON. Fails unless the status is 200.
-pub(crate) fn api_get(server: &ServerFixture, path: &str) -> anyhow::Result<Value> {
+pub(crate) fn api_get(server: &TestServer, path: &str) -> anyhow::Result<Value> {
     let (status, body) = http::get(server.ports.health, &format!("/api/v1/{path}"))?;
     ensure!(status == 200, "{path}: {status} {body}");
     Ok(serde_json::from_str(&body)?)
@@ -153,7 +153,7 @@ fn upstreams_and_sources_are_listed_with_their_problems() -> anyhow::Result<()> 
         .ports
         .client()
         .query("www.example.net", RecordType::A)?;
-    let found = wait_for(|| {
+    let found = eventually(|| {
         let list = api_get(&server, "upstreams").ok()?;
         let items = list["items"].as_array()?;
         let (silent, other) = (items.first()?, items.get(1)?);

@@ -11,13 +11,14 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::browser::BrowserSession;
 use super::fixture::ConsoleFixture;
-use super::time_limit;
+use super::for_this_build;
 use crate::support::needs;
 
 /// An haproxy configuration that serves the console under `/a/b/`, and a page that embeds it in a
@@ -125,7 +126,10 @@ fn timing_a_started_container_soon_appears_on_an_open_page() -> anyhow::Result<(
     ensure!(browser.next_message()? == "seen");
     let taken = begin.elapsed();
     eprintln!("seen after {taken:?}");
-    ensure!(taken < time_limit(Duration::from_secs(1)), "{taken:?}");
+    ensure!(
+        taken < time_limit(for_this_build(Duration::from_secs(1))),
+        "{taken:?}"
+    );
     browser.end()
 }
 
@@ -146,7 +150,7 @@ fn pages_work_below_any_path_and_in_a_frame() -> anyhow::Result<()> {
         .arg(&rules)
         .spawn()?;
     let _proxy = HaproxyProcess(child);
-    wait_for(|| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()).context("no proxy")?;
+    eventually(|| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()).context("no proxy")?;
     let url = format!("http://127.0.0.1:{port}/");
     let Some(browser) = BrowserSession::start(&["walk", &url])? else {
         return Ok(());

@@ -2,13 +2,13 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
-use crate::cli::fixture::ServerFixture;
 use crate::observe::http;
+use crate::server::TestServer;
 
 #[test]
 fn records_are_found_by_name_value_owner_type_and_host() -> anyhow::Result<()> {
@@ -68,7 +68,7 @@ fn a_record_is_hidden_if_no_query_for_it_reaches_its_block() -> anyhow::Result<(
     let engine = EngineFixture::start()?;
     let names = "app.example.org,app.lab.example.org,app.example.net,app.v.example.org,*.com";
     engine.run("web", names);
-    let server = ServerFixture::start(&format!(
+    let server = TestServer::start(&format!(
         "example.org:@dns example.com:@dns {{
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -104,7 +104,7 @@ v.example.org:@dns {{
 
 #[test]
 fn a_record_that_a_rewritten_query_reaches_is_served() -> anyhow::Result<()> {
-    let server = ServerFixture::start(
+    let server = TestServer::start(
         "example.org:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -124,7 +124,7 @@ fn a_record_that_a_rewritten_query_reaches_is_served() -> anyhow::Result<()> {
 #[test]
 fn a_record_is_hidden_by_an_earlier_wildcard_and_by_a_block_with_more_addresses()
 -> anyhow::Result<()> {
-    let server = ServerFixture::start(
+    let server = TestServer::start(
         ".:@dns {
     bind 127.0.0.1
     health 127.0.0.1:@health
@@ -166,7 +166,7 @@ lab.example.org:@dns {
     hosts /dev/null
 }
 ";
-    let server = ServerFixture::start_with(corefile, |launch, _| {
+    let server = TestServer::start_with(corefile, |launch, _| {
         launch.file("lines", "192.0.2.1 nas.lab.example.org\n")
     })?;
     await_rows(&server, "type=A", "/reason", &["not_asked"])?;
@@ -183,13 +183,13 @@ lab.example.org:@dns {
 
 /// Waits until the rows that match `query` have these values at the JSON pointer `field`.
 pub(super) fn await_rows(
-    server: &ServerFixture,
+    server: &TestServer,
     query: &str,
     field: &str,
     expected: &[&str],
 ) -> anyhow::Result<()> {
     let mut list = Value::Null;
-    let found = wait_for(|| {
+    let found = eventually(|| {
         list = api_get(server, &format!("records?{query}")).ok()?;
         let rows = list["items"].as_array()?.iter();
         let values: Vec<&str> = rows

@@ -14,8 +14,8 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use self::generate::MAX_FORWARDS;
@@ -25,9 +25,9 @@ use self::generate::ZONES;
 use self::generate::generate;
 use super::fixture::EngineFixture;
 use super::lists::api_get;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 const DEFAULT_CASES: u64 = 40;
 
@@ -87,12 +87,12 @@ fn try_case(
         let labels = [("joyride.host.name", *name), ("portolan.target", address)];
         engine.run_with(&format!("c{number}"), &labels);
     }
-    let fixture = ServerFixture::start_with(&case.corefile, |launch, _| {
+    let fixture = TestServer::start_with(&case.corefile, |launch, _| {
         let files = case.files.iter();
         files.fold(launch, |launch, (name, text)| launch.file(name, text))
     })?;
     let is_ready = || (api_get(&fixture, "status").ok()?["ready"] == true).then_some(());
-    wait_for(is_ready).with_context(|| fixture.output())?;
+    eventually(is_ready).with_context(|| fixture.output())?;
     let mut answered = BTreeSet::new();
     for listener in &case.listeners {
         for name in query_names() {
@@ -126,7 +126,7 @@ fn query_names() -> BTreeSet<String> {
 
 /// Sends a query, checks its explanation, and returns the addresses in the answer.
 fn compare_explain(
-    fixture: &ServerFixture,
+    fixture: &TestServer,
     listener: &str,
     name: &str,
 ) -> anyhow::Result<BTreeSet<String>> {
@@ -172,7 +172,7 @@ fn compare_explain(
 /// Checks that exactly the records that some client gets are listed as served.
 fn compare_records(
     case: &RoutingCase,
-    fixture: &ServerFixture,
+    fixture: &TestServer,
     answered: &BTreeSet<String>,
     coverage: &mut VerdictCoverage,
 ) -> anyhow::Result<()> {
@@ -205,7 +205,7 @@ fn compare_records(
 /// Checks that `check` and `status` call a directive unreachable if, and only if, it never answers.
 fn compare_check(
     case: &RoutingCase,
-    fixture: &ServerFixture,
+    fixture: &TestServer,
     answered: &BTreeSet<String>,
     coverage: &mut VerdictCoverage,
 ) -> anyhow::Result<()> {

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::median_limit;
 
-use super::time_limit;
-use crate::cli::fixture::ServerFixture;
+use super::for_this_build;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// A server with names of a file.
 const COREFILE: &str = ".:@dns {
@@ -21,22 +22,22 @@ const COREFILE: &str = ".:@dns {
 ";
 
 /// Starts a server with `names` names in a hosts file.
-fn start(names: u32) -> anyhow::Result<ServerFixture> {
+fn start(names: u32) -> anyhow::Result<TestServer> {
     let mut hosts = String::new();
     for number in 0..names {
         let address = Ipv4Addr::from(0x0a00_0001 + number);
         let _ = writeln!(hosts, "{address} host{number}.example.org");
     }
-    let server = ServerFixture::start_with(COREFILE, |launch, _| launch.file("hosts.txt", &hosts))?;
+    let server = TestServer::start_with(COREFILE, |launch, _| launch.file("hosts.txt", &hosts))?;
     let last = format!("host{}.example.org", names - 1);
-    let found = wait_for(|| server.ports.address(&last).ok()?);
+    let found = eventually(|| server.ports.address(&last).ok()?);
     ensure!(found.is_some(), "{}", server.output());
     Ok(server)
 }
 
 /// Fetches a page ten times and returns its size and the fastest response time.
 #[expect(clippy::print_stderr, reason = "figures are for people")]
-fn measure(server: &ServerFixture, path: &str) -> anyhow::Result<(usize, Duration)> {
+fn measure(server: &TestServer, path: &str) -> anyhow::Result<(usize, Duration)> {
     let (mut size, mut best) = (0, Duration::MAX);
     for _ in 0..10 {
         let begin = clock();
@@ -59,7 +60,7 @@ fn timing_pages_are_small_and_fast_with_10_000_names() -> anyhow::Result<()> {
     ] {
         let (size, taken) = measure(&server, path)?;
         ensure!(size <= limit, "{path}: {size} octets");
-        let limit = time_limit(Duration::from_millis(50));
+        let limit = median_limit(for_this_build(Duration::from_millis(50)));
         ensure!(taken <= limit, "{path}: {taken:?}");
     }
     Ok(())

@@ -11,10 +11,10 @@ use portolan_testkit::upstream::ReplyBuilder;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
-use crate::cli::fixture::ServerFixture;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::await_explanation;
 use crate::observe::explain::{self};
+use crate::server::TestServer;
 
 const LOCAL: [u8; 4] = [192, 0, 2, 10];
 const PUBLIC: [u8; 4] = [192, 0, 2, 1];
@@ -193,7 +193,7 @@ fn the_recipe_keeps_one_name_public_below_a_local_wildcard() -> anyhow::Result<(
         .replace("8.8.8.8 1.1.1.1", &upstream.addr().to_string())
         .replace("docker-cluster {", &docker);
     ensure!(corefile.matches("forward . 127.").count() == corefile.matches("forward").count());
-    let server = ServerFixture::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     server.ports.await_address("app.example.org", LOCAL)?;
     server.ports.await_address("www.example.org", PUBLIC)?;
     let status = api_get(&server, "status")?;

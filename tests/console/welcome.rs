@@ -2,21 +2,21 @@
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
-use crate::cli::fixture::ServerFixture;
 use crate::dns::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
-fn await_healthy(server: &ServerFixture) -> anyhow::Result<Value> {
+fn await_healthy(server: &TestServer) -> anyhow::Result<Value> {
     let healthy = || {
         api_get(server, "status")
             .ok()
             .filter(|it| it["state"] == "healthy")
     };
-    wait_for(healthy).with_context(|| server.output())
+    eventually(healthy).with_context(|| server.output())
 }
 
 #[test]

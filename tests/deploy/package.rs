@@ -9,10 +9,10 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::files::succeed;
@@ -104,7 +104,7 @@ impl DebianContainer {
             .trim()
             .parse()?;
         let is_up = || debian.run("systemctl is-active multi-user.target").ok();
-        wait_for(is_up).context("systemd does not start")?;
+        eventually(is_up).context("systemd does not start")?;
         Ok(debian)
     }
 
@@ -132,7 +132,7 @@ impl DebianContainer {
             let output = Command::new("nsenter").args(arguments).output().ok()?;
             (output.stdout == format!("{HOST_IP}\n").into_bytes()).then_some(())
         };
-        wait_for(resolves).with_context(|| format!("{name} has no address\n{}", self.log()))
+        eventually(resolves).with_context(|| format!("{name} has no address\n{}", self.log()))
     }
 }
 
@@ -210,7 +210,7 @@ fn the_package_serves_containers_and_an_upgrade_keeps_its_corefile() -> anyhow::
             .contains("is used by systemd-resolved")
             .then_some(())
     };
-    wait_for(is_logged).with_context(|| debian.log())?;
+    eventually(is_logged).with_context(|| debian.log())?;
     debian.run(&format!(
         "sed -i '/^.:53/a bind {}' {corefile}; systemctl restart portolan",
         debian.address
@@ -252,7 +252,7 @@ fn resolves_over_tls(debian: &DebianContainer) -> anyhow::Result<()> {
     ))?;
     debian.await_name(&debian.address, "53", "mine.example.org")?;
     let query = || debian.run("resolvectl query --type=A mine.example.org");
-    let output = wait_for(|| query().ok()).map_or_else(query, Ok)?;
+    let output = eventually(|| query().ok()).map_or_else(query, Ok)?;
     ensure!(
         output.contains(HOST_IP) && output.contains("encrypted transport: yes"),
         "{output}"

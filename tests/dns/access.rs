@@ -7,7 +7,7 @@ use portolan_proto::Rtype;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::upstream::ScriptedUpstream;
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 use crate::support::dig;
 use crate::support::needs;
 
@@ -28,7 +28,7 @@ missing CNAME nothing.int
 ";
 
 /// Starts a server on which 127.0.0.2 is a guest, and example.com needs a signature.
-fn start(upstream: &ScriptedUpstream) -> anyhow::Result<ServerFixture> {
+fn start(upstream: &ScriptedUpstream) -> anyhow::Result<TestServer> {
     let corefile = format!(
         ".:@dns {{
     bind 127.0.0.1
@@ -58,7 +58,7 @@ example.com:@dns {{
 ",
         upstream.addr()
     );
-    let server = ServerFixture::start_with(&corefile, |launch, _| {
+    let server = TestServer::start_with(&corefile, |launch, _| {
         let launch = launch.file("db.org", &format!("{SOA}{PUBLIC_ZONE}"));
         launch.file("db.com", &format!("{SOA}db A {SECRET}\n"))
     })?;

@@ -10,15 +10,15 @@ use super::answer::addresses;
 use super::answer::ede;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// Starts a server that serves local.test and forwards other names, subject to the `allow`
 /// property.
-fn server(upstream: &ScriptedUpstream, allow: &str) -> anyhow::Result<DnsServer> {
+fn server(upstream: &ScriptedUpstream, allow: &str) -> anyhow::Result<TestServer> {
     let corefile = format!(
         "\
-.:PORT {{
+.:@dns {{
     hosts hosts {{
         fallthrough
     }}
@@ -30,7 +30,7 @@ fn server(upstream: &ScriptedUpstream, allow: &str) -> anyhow::Result<DnsServer>
 ",
         upstream.addr()
     );
-    DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
+    TestServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
 #[test]

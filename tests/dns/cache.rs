@@ -8,11 +8,10 @@ use portolan_proto::Flags;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::TEST_TIMEOUT;
-use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::wait::eventually;
 
 use super::answer::STALE_ANSWER;
 use super::answer::addresses;
@@ -20,13 +19,13 @@ use super::answer::ede;
 use super::answer::ips;
 use super::answer::rcode;
 use super::answer::soa;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// A server with a cache in front of one upstream.
-fn server(upstream: &ScriptedUpstream, cache: &str) -> anyhow::Result<DnsServer> {
+fn server(upstream: &ScriptedUpstream, cache: &str) -> anyhow::Result<TestServer> {
     let addr = upstream.addr();
-    DnsServer::start(&format!(".:PORT {{\n forward . {addr}\n {cache}\n}}\n"))
+    TestServer::start(&format!(".:@dns {{\n forward . {addr}\n {cache}\n}}\n"))
 }
 
 #[test]
@@ -213,23 +212,20 @@ fn aa_follows_the_upstream_and_ad_is_set_only_on_request() -> anyhow::Result<()>
 fn local_names_take_precedence_over_the_cache() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(300)?;
     let corefile = format!(
-        ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n cache\n}}\n",
+        ".:@dns {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n cache\n}}\n",
         upstream.addr()
     );
-    let server = DnsServer::with_hosts(&corefile, "")?;
+    let server = TestServer::with_hosts(&corefile, "")?;
     let found = || anyhow::Ok(addresses(&server.udp().query("a.test", RecordType::A)?));
     assert_eq!(found()?, ips(&["192.0.2.1"]));
-    let file = server.process().directory().join("hosts");
+    let file = server.process.directory().join("hosts");
     for (text, expected) in [
         ("10.0.0.7 a.test\n", "10.0.0.7"),
         ("10.0.0.7 b.test\n", "192.0.2.1"),
     ] {
         std::fs::write(&file, text)?;
-        let start = clock();
-        while found()? != ips(&[expected]) {
-            assert!(start.elapsed() < TEST_TIMEOUT, "{:?}", found()?);
-            pause(Duration::from_millis(20));
-        }
+        let is_served = || found().is_ok_and(|found| found == ips(&[expected]));
+        assert!(eventually(is_served), "{:?}", found()?);
     }
     assert_eq!(upstream.count(), 1);
     Ok(())
@@ -261,8 +257,8 @@ fn concurrent_identical_queries_share_one_upstream_query() -> anyhow::Result<()>
     })?;
     // Allow only one attempt, so that retries are not counted as separate queries. A client that
     // arrives late is answered from the cache.
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n cache\n forward . {} {{\n  max_connect_attempts 1\n }}\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n cache\n forward . {} {{\n  max_connect_attempts 1\n }}\n}}\n",
         upstream.addr()
     ))?;
     std::thread::scope(|scope| {

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::TlsFront;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -18,14 +18,14 @@ use super::answer::ips;
 use super::answer::rcode;
 use super::encrypted::NAME;
 use super::encrypted::TestCa;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::portolan;
 use crate::support::skip;
 
 /// A Corefile with a local name, a cache and an upstream, which logs every query.
 const COREFILE: &str = "\
-.:PORT {
+.:@dns {
     log
     errors
     hosts hosts {
@@ -55,7 +55,7 @@ pub(super) fn find_libfaketime() -> Option<PathBuf> {
 
 /// A server whose clock offset is controlled through a libfaketime file.
 struct FakeClockServer {
-    server: DnsServer,
+    server: TestServer,
     /// The file that contains the clock offset.
     offset: PathBuf,
     _directory: TempDir,
@@ -80,7 +80,7 @@ impl FakeClockServer {
                 .file("hosts", "192.0.2.7 local.test\n")
         };
         Ok(Self {
-            server: DnsServer::launch(launch, corefile)?,
+            server: TestServer::launch(launch(), corefile)?,
             offset,
             _directory: directory,
         })
@@ -93,7 +93,7 @@ impl FakeClockServer {
         let new = self.offset.with_extension("new");
         fs::write(&new, format!("{offset}\n"))?;
         fs::rename(&new, &self.offset)?;
-        let jumped = wait_for(|| self.date().ok().filter(|date| *date != before));
+        let jumped = eventually(|| self.date().ok().filter(|date| *date != before));
         anyhow::ensure!(
             jumped.is_some(),
             "still {before}:\n{}",
@@ -104,10 +104,10 @@ impl FakeClockServer {
 
     /// Sends a query and returns the date of the resulting log line.
     fn date(&self) -> anyhow::Result<String> {
-        let count = self.server.process().lines().len();
+        let count = self.server.process.lines().len();
         let local = self.server.udp().query("local.test", RecordType::A)?;
         anyhow::ensure!(addresses(&local) == ips(&["192.0.2.7"]), "{local:?}");
-        let line = wait_for(|| self.server.process().lines().into_iter().nth(count));
+        let line = eventually(|| self.server.process.lines().into_iter().nth(count));
         let line = line.unwrap_or_default();
         // Find the RFC 3339 date anywhere in the line.
         let at = line
@@ -206,7 +206,7 @@ fn upstream_certificates_are_verified_against_the_current_clock() -> anyhow::Res
         faked.set(offset)?;
         // Open connections are reused for up to half a second, so retry.
         let mut count = 0;
-        let found = wait_for(|| {
+        let found = eventually(|| {
             count += 1;
             let name = format!("n{number}.c{count}.outside");
             let response = faked.server.udp().query(&name, RecordType::A).ok()?;

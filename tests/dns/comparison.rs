@@ -33,8 +33,8 @@ use portolan_testkit::process::clock;
 
 use super::named::BindResolver;
 use super::router::DnsmasqRouter;
-use super::server::DnsServer;
 use super::unbound::Unbound;
+use crate::server::TestServer;
 use crate::support::needs;
 
 const DEFAULT_SEED: u64 = 20_260_101;
@@ -147,8 +147,8 @@ fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
     let unbound = Unbound::validating(knot.addr(), &test_zones::keys(&knot)?)?;
     unbound.await_secure("ns.signed.test")?;
     unbound.await_secure("ns.hashed.test")?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . {}\n cache\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . {}\n cache\n}}\n",
         unbound.addr()
     ))?;
     // Disable dnsmasq's cache. With it, even two instances in front of the same resolver can
@@ -186,7 +186,7 @@ fn a_router_gets_the_same_answers_through_this_server() -> anyhow::Result<()> {
 fn compare(resolver: ReferenceResolver, addr: SocketAddr) -> anyhow::Result<()> {
     let cases = cases::generate(seed());
     let start =
-        |cache: &str| DnsServer::start(&format!(".:PORT {{\n forward . {addr}\n {cache}\n}}\n"));
+        |cache: &str| TestServer::start(&format!(".:@dns {{\n forward . {addr}\n {cache}\n}}\n"));
     // Each transport gets its own server, so that its first round has a cold cache. Raise the TTL
     // cap for negative answers, which is half an hour by default.
     let cache = "cache {\n  denial 9984 3600\n }";

@@ -16,13 +16,13 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually_within;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// Builds a launch command for the server with a limit of `descriptors` open files.
 fn launch(descriptors: u32) -> ProcessBuilder {
@@ -36,10 +36,10 @@ fn launch(descriptors: u32) -> ProcessBuilder {
 fn timing_too_many_connections_leave_room_for_queries() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(0)?;
     let corefile = format!(
-        ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
+        ".:@dns {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = DnsServer::launch(|| launch(64), &corefile)?;
+    let server = TestServer::launch(launch(64), &corefile)?;
     // Connections that are turned away count too. Every second one sends one byte and then stalls.
     let open: Vec<_> = (0..300)
         .filter_map(|number| {
@@ -87,16 +87,16 @@ fn a_thousand_zone_files_share_one_watcher_and_a_few_threads() -> anyhow::Result
     let server = launch
         .corefile(&(0..ZONES).map(block).collect::<String>())
         .start()?;
-    // On a busy machine, the whole start takes longer than one wait.
-    for n in (0..ZONES).step_by(50) {
-        server.wait_for_line(&format!("z{n}.test."))?;
-    }
-    server
-        .wait_for_line("Portolan-")
-        .or_else(|_| server.wait_for_line("Portolan-"))?;
+    // A debug build needs half a minute for this start on a slow machine.
+    let is_serving = || server.lines().iter().any(|line| line.contains("Portolan-"));
+    ensure!(
+        eventually_within(Duration::from_mins(4), is_serving),
+        "{:#?}",
+        server.lines()
+    );
     let client = DnsClient::udp(([127, 0, 0, 1], port).into());
     let await_address = |n: usize, address: &str| {
-        let served = wait_for(|| {
+        let served = eventually_within(Duration::from_secs(30), || {
             let response = client.query(&format!("ns.z{n}.test"), RecordType::A);
             (addresses(&response.ok()?) == ips(&[address])).then_some(())
         });
@@ -130,12 +130,12 @@ fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result
         [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?],
     );
     let corefile = format!(
-        ".:PORT {{\n forward . {}\n}}\noffice.test:PORT {{\n forward . {} {}\n}}\n",
+        ".:@dns {{\n forward . {}\n}}\noffice.test:@dns {{\n forward . {} {}\n}}\n",
         healthy.addr(),
         silent[0].addr(),
         silent[1].addr(),
     );
-    let server = DnsServer::launch(|| launch(512), &corefile)?;
+    let server = TestServer::launch(launch(512), &corefile)?;
     let client = UdpSocket::bind("127.0.1.1:0")?;
     for n in 0..400 {
         let mut query = Message::query();
@@ -154,7 +154,7 @@ fn queries_for_silent_upstreams_leave_descriptors_for_others() -> anyhow::Result
         let name = format!("n{n}.outside");
         let response = server.udp().query(&name, RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NoError, "{name}");
-        let open = fs::read_dir(format!("/proc/{}/fd", server.process().pid()))?;
+        let open = fs::read_dir(format!("/proc/{}/fd", server.process.pid()))?;
         peak = peak.max(open.count());
         pause(Duration::from_millis(100));
     }

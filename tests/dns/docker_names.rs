@@ -7,37 +7,38 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
 use super::answer::soa;
 use super::answer::types;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 
 pub(super) fn container(id: &str, names: &str) -> FakeContainer {
     FakeContainer::new(id, "joyride.host.name", names)
 }
 
 /// Waits until `name` is answered authoritatively or, if `known` is false, until it is forwarded.
-pub(super) fn await_name(server: &DnsServer, name: &str, known: bool) {
+pub(super) fn await_name(server: &TestServer, name: &str, known: bool) {
     let is = || {
         let response = server.udp().query(name, RecordType::A).ok()?;
         (rcode(&response) == ResponseCode::NoError && response.metadata.authoritative == known)
             .then_some(())
     };
-    wait_for(is).unwrap_or_else(|| panic!("{name} does not become {known}:\n{}", server.output()));
+    eventually(is)
+        .unwrap_or_else(|| panic!("{name} does not become {known}:\n{}", server.output()));
 }
 
 /// Starts a server with `hosts`, `docker-cluster`, `forward` and `cache`.
-fn server(engine: &FakeEngine, upstream: &ScriptedUpstream) -> anyhow::Result<DnsServer> {
+fn server(engine: &FakeEngine, upstream: &ScriptedUpstream) -> anyhow::Result<TestServer> {
     let corefile = format!(
         "\
-.:PORT {{
+.:@dns {{
     hosts hosts {{
         fallthrough
     }}
@@ -53,7 +54,7 @@ fn server(engine: &FakeEngine, upstream: &ScriptedUpstream) -> anyhow::Result<Dn
         engine.property(),
         upstream.addr()
     );
-    DnsServer::with_hosts(&corefile, "10.0.0.1 both.test\n")
+    TestServer::with_hosts(&corefile, "10.0.0.1 both.test\n")
 }
 
 #[test]
@@ -114,7 +115,7 @@ fn external_target_is_resolved_by_the_upstream() -> anyhow::Result<()> {
             let response = server.udp().query(name, RecordType::CNAME).ok()?;
             (types(&response.answers) == [RecordType::CNAME]).then_some(())
         };
-        wait_for(known).unwrap_or_else(|| panic!("{name}:\n{}", server.output()));
+        eventually(known).unwrap_or_else(|| panic!("{name}:\n{}", server.output()));
     }
     // Twice, so that the cache answers as well.
     for client in [server.both(), server.both()].into_iter().flatten() {
@@ -154,12 +155,12 @@ fn external_target_is_resolved_by_the_upstream() -> anyhow::Result<()> {
 fn name_of_a_stopped_container_is_forwarded() -> anyhow::Result<()> {
     let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
     let corefile = format!(
-        ".:PORT {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 50ms\n fallthrough\n \
+        ".:@dns {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 50ms\n fallthrough\n \
          }}\n forward . {}\n cache\n}}\n",
         engine.property(),
         upstream.addr()
     );
-    let server = DnsServer::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     engine.control().run(container("c1", "app.test"));
     await_name(&server, "app.test", true);
     engine.control().stop("c1");
@@ -176,12 +177,12 @@ fn name_of_a_stopped_container_is_forwarded() -> anyhow::Result<()> {
 fn wildcard_lets_unsupported_types_fall_through() -> anyhow::Result<()> {
     let (engine, upstream) = (FakeEngine::in_temp_dir()?, ScriptedUpstream::answering(60)?);
     let corefile = format!(
-        ".:PORT {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n fallthrough\n \
+        ".:@dns {{\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n fallthrough\n \
          fallthrough_unsupported\n }}\n forward . {}\n}}\n",
         engine.property(),
         upstream.addr()
     );
-    let server = DnsServer::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     engine
         .control()
         .run(container("c1", "*.home.test, nas.test"));

@@ -11,23 +11,23 @@ use portolan_testkit::upstream::ReplyBuilder;
 use super::answer::option;
 use super::answer::options;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// Returns a Corefile with a local zone, a forwarded zone and a failing zone.
 fn corefile(upstream: &ScriptedUpstream) -> String {
     format!(
         "\
-test:PORT {{
+test:@dns {{
     hosts hosts {{
         unknown_action nxdomain
     }}
 }}
-outside:PORT {{
+outside:@dns {{
     forward . {}
     cache
 }}
-failing:PORT {{
+failing:@dns {{
     hosts
 }}
 ",
@@ -47,9 +47,9 @@ const NAMES: [(&str, ResponseCode); 5] = [
 /// The code that BADVERS shares with BADSIG.
 const BADVERS: u16 = 16;
 
-fn start() -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
+fn start() -> anyhow::Result<(TestServer, ScriptedUpstream)> {
     let upstream = ScriptedUpstream::answering(60)?;
-    let server = DnsServer::with_hosts(&corefile(&upstream), "192.0.2.1 a.test\n")?;
+    let server = TestServer::with_hosts(&corefile(&upstream), "192.0.2.1 a.test\n")?;
     Ok((server, upstream))
 }
 
@@ -181,8 +181,8 @@ fn keepalive_option_is_sent_to_tcp_upstreams() -> anyhow::Result<()> {
                 .keepalive(0)
                 .send()
         })?;
-        let server = DnsServer::start(&format!(
-            ".:PORT {{\n forward . {} {{\n {options}\n }}\n}}\n",
+        let server = TestServer::start(&format!(
+            ".:@dns {{\n forward . {} {{\n {options}\n }}\n}}\n",
             upstream.addr()
         ))?;
         for number in 0..3 {

@@ -13,15 +13,16 @@ use portolan_testkit::process::clock;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
 use super::answer::NETWORK_ERROR;
 use super::answer::ede;
 use super::answer::rcode;
 use super::knot::Knot;
-use super::server::DnsServer;
 use super::unbound::Unbound;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// The host name in the upstream's certificate.
@@ -65,7 +66,7 @@ fn a_response_passes_unchanged_over_tls_and_https() -> anyhow::Result<()> {
         unbound.ports().over_tls(NAME, &trust.path()),
         unbound.ports().over_https(NAME, &trust.path()),
     ] {
-        let server = DnsServer::start(&corefile)?;
+        let server = TestServer::start(&corefile)?;
         for (name, qtype) in QUESTIONS {
             let plain = Query::new(name, *qtype);
             for query in [
@@ -111,15 +112,15 @@ fn upstream_with_an_invalid_certificate_gets_no_queries() -> anyhow::Result<()> 
             unbound.ports().over_tls(NAME, &trust.path()),
             unbound.ports().over_https(NAME, &trust.path()),
         ] {
-            let server = DnsServer::start(&corefile)?;
+            let server = TestServer::start(&corefile)?;
             let start = clock();
             let query = Query::new("secret.example", RecordType::A).edns(1232);
             let response = server.udp().send_query(&query)?;
             assert_eq!(rcode(&response), ResponseCode::ServFail);
             assert_eq!(ede(&response), Some(NETWORK_ERROR));
-            assert!(start.elapsed() < Duration::from_millis(1500));
+            assert!(start.elapsed() < time_limit(Duration::from_millis(1500)));
             server
-                .process()
+                .process
                 .wait_for_line("tls: invalid peer certificate")?;
         }
         assert_eq!(behind.count(), 0);
@@ -138,8 +139,8 @@ fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
     let mut unbound = Unbound::start(&identity, behind.addr())?;
     let ports = unbound.ports();
     let servers = [
-        DnsServer::start(&ports.over_tls(NAME, &trust.path()))?,
-        DnsServer::start(&ports.over_https(NAME, &trust.path()))?,
+        TestServer::start(&ports.over_tls(NAME, &trust.path()))?,
+        TestServer::start(&ports.over_https(NAME, &trust.path()))?,
     ];
     for round in 0..3 {
         for server in &servers {
@@ -153,7 +154,7 @@ fn an_upstream_that_restarts_is_used_again() -> anyhow::Result<()> {
                 "{}",
                 server.output()
             );
-            assert!(start.elapsed() < Duration::from_millis(1500));
+            assert!(start.elapsed() < time_limit(Duration::from_millis(1500)));
         }
         drop(unbound);
         unbound = Unbound::start_at(ports, &identity, behind.addr())?;

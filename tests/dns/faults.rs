@@ -5,6 +5,7 @@
 use std::time::Duration;
 use std::time::Instant;
 
+use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
@@ -17,14 +18,15 @@ use portolan_testkit::process::Signal;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::tls::CertificateValidity;
+use portolan_testkit::wait::time_limit;
 
 use super::encrypted::NAME;
 use super::encrypted::TestCa;
 use super::knot::Knot;
-use super::server::DnsServer;
 use super::unbound::Unbound;
 use super::unbound::corefile;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -55,11 +57,11 @@ fn timing_fault_one_upstream_is_frozen() -> anyhow::Result<()> {
     knots[0].signal(Signal::SIGCONT)?;
     print_report("one of two frozen", &report);
     report.ensure_all_correct(500)?;
-    assert!(slower_than(&report, Duration::from_millis(200), at) <= 5);
-    assert!(report.max <= Duration::from_millis(400), "{:?}", report.max);
+    assert!(slower_than(&report, time_limit(Duration::from_millis(200)), at) <= 5);
+    ensure_prompt(&report, Duration::from_millis(400))?;
     let settled = at + Duration::from_millis(500);
     let baseline = ensure_unaffected(local)?;
-    let normal = Duration::from_millis(50) + baseline.max;
+    let normal = time_limit(Duration::from_millis(50)) + baseline.max;
     assert_eq!(slower_than(&report, normal, settled), 0, "normal again");
     Ok(())
 }
@@ -74,9 +76,7 @@ fn timing_fault_one_upstream_is_killed() -> anyhow::Result<()> {
     print_report("one of two killed", &report);
     report.ensure_all_correct(300)?;
     let baseline = ensure_unaffected(local)?;
-    let bound = Duration::from_millis(50) + baseline.max;
-    assert!(report.max <= bound, "{:?}", report.max);
-    Ok(())
+    ensure_prompt(&report, Duration::from_millis(50) + baseline.max)
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn timing_fault_upstreams_fail_in_turn() -> anyhow::Result<()> {
     let report = load.wait();
     print_report("frozen, the other frozen, killed", &report);
     report.ensure_all_correct(600)?;
-    assert!(report.max <= Duration::from_millis(400), "{:?}", report.max);
+    ensure_prompt(&report, Duration::from_millis(400))?;
     Ok(())
 }
 
@@ -128,11 +128,14 @@ fn timing_fault_all_upstreams_are_frozen_and_thaw() -> anyhow::Result<()> {
     let foreign = foreign.wait();
     print_report("all frozen for 4 s", &foreign);
     assert_eq!(foreign.lost, 0, "an error is an answer too");
-    assert!(foreign.max <= Duration::from_secs(3), "{:?}", foreign.max);
-    let after = foreign
-        .samples
-        .iter()
-        .filter(|sample| sample.sent_at > thawed + Duration::from_secs(1));
+    assert!(
+        foreign.max <= time_limit(Duration::from_secs(3)),
+        "{:?}",
+        foreign.max
+    );
+    let after = foreign.samples.iter().filter(|sample| {
+        sample.sent_at > thawed + time_limit(Duration::from_secs(1)).min(Duration::from_secs(3))
+    });
     for sample in after {
         let answer = sample.answer.as_ref().expect("none is lost");
         assert_eq!(answer.rcode, ResponseCode::NoError, "a second after");
@@ -178,7 +181,11 @@ fn timing_fault_heavy_packet_loss() -> anyhow::Result<()> {
         Ok(report)
     })?;
     report.ensure_all_correct(650)?;
-    assert!(report.p99 <= Duration::from_millis(350), "{:?}", report.p99);
+    assert!(
+        report.p99 <= time_limit(Duration::from_millis(350)),
+        "{:?}",
+        report.p99
+    );
     Ok(())
 }
 
@@ -201,13 +208,13 @@ fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
             .each_ref()
             .map(|unbound| unbound.ports().https_upstream(NAME)),
     ] {
-        let server = DnsServer::start(&corefile(&upstreams.join(" "), &trust.path()))?;
+        let server = TestServer::start(&corefile(&upstreams.join(" "), &trust.path()))?;
         let (report, _) = under_load(&server, 8, || unbounds[0].signal(Signal::SIGSTOP))?;
         unbounds[0].signal(Signal::SIGCONT)?;
         print_report(&format!("one of two frozen, {}", upstreams[0]), &report);
         assert_eq!((report.lost, report.wrong.len()), (0, 0));
         assert!(
-            report.max <= Duration::from_millis(1500),
+            report.max <= time_limit(Duration::from_millis(1500)),
             "{:?}",
             report.max
         );
@@ -217,21 +224,21 @@ fn timing_fault_one_upstream_over_tls_is_frozen() -> anyhow::Result<()> {
 
 /// Starts a server with one local name and two Knot upstreams. Returns `None` if Knot is not
 /// installed.
-fn set_up() -> anyhow::Result<Option<(DnsServer, [Knot; 2])>> {
+fn set_up() -> anyhow::Result<Option<(TestServer, [Knot; 2])>> {
     if !needs(&["knotd"]) {
         return Ok(None);
     }
     let knots = [Knot::start()?, Knot::start()?];
     let corefile = format!(
-        ".:PORT {{\n hosts {{\n  192.0.2.7 local.test\n  fallthrough\n }}\n forward . {} {}\n}}\n",
+        ".:@dns {{\n hosts {{\n  192.0.2.7 local.test\n  fallthrough\n }}\n forward . {} {}\n}}\n",
         knots[0].addr(),
         knots[1].addr()
     );
-    Ok(Some((DnsServer::start(&corefile)?, knots)))
+    Ok(Some((TestServer::start(&corefile)?, knots)))
 }
 
 /// Starts querying a local name in the background for `seconds`.
-fn start_local_load(server: &DnsServer, seconds: u64) -> anyhow::Result<LocalNameLoad> {
+fn start_local_load(server: &TestServer, seconds: u64) -> anyhow::Result<LocalNameLoad> {
     let plan = LoadPlan::new("local.test", RATE, Duration::from_secs(seconds));
     let baseline_server = ScriptedUpstream::answering(60)?;
     Ok(LocalNameLoad {
@@ -251,11 +258,31 @@ fn ensure_unaffected(local: LocalNameLoad) -> anyhow::Result<LoadReport> {
     print_report("the witness", &baseline);
     report.ensure_all_correct(report.sent)?;
     ensure!(
-        report.p99 < Duration::from_millis(10) + baseline.p99,
+        report.p99 < time_limit(Duration::from_millis(10)) + baseline.p99,
         "local names took {:?}",
         report.p99
     );
+    ensure_few_are_slow(&report)?;
     Ok(baseline)
+}
+
+/// Checks that no query waited for an upstream's timeout, and that none took more than `promised`.
+fn ensure_prompt(report: &LoadReport, promised: Duration) -> anyhow::Result<()> {
+    ensure!(report.max <= time_limit(promised), "{:?}", report.max);
+    ensure_few_are_slow(report)
+}
+
+/// Checks that nine of ten queries were answered within a second. Waiting for a faulty upstream
+/// would delay more of them, and a short stall of the machine delays fewer.
+fn ensure_few_are_slow(report: &LoadReport) -> anyhow::Result<()> {
+    let first = report.samples.first().context("no query was sent")?.sent_at;
+    let slow = slower_than(report, Duration::from_secs(1), first);
+    ensure!(
+        slow * 10 <= report.sent,
+        "{slow} of {} queries were slow",
+        report.sent
+    );
+    Ok(())
 }
 
 /// Returns a load plan that queries distinct names for `seconds`.
@@ -273,7 +300,7 @@ pub(super) fn plan(seconds: u64) -> LoadPlan {
 /// Runs a load for `seconds` and injects `fault` after two seconds. Returns the report and the time
 /// of the fault.
 pub(super) fn under_load(
-    server: &DnsServer,
+    server: &TestServer,
     seconds: u64,
     fault: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<(LoadReport, Instant)> {

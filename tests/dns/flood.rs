@@ -16,15 +16,15 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
 use portolan_testkit::client::stream_from;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::allow_open_files;
 use portolan_testkit::process::clock;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// The number of names that are queried only once. It exceeds the cache capacity.
 const UNIQUE_NAMES: u32 = 12_000;
@@ -104,7 +104,7 @@ fn flood_of_names_keeps_memory_bounded_and_popular_names_cached() -> anyhow::Res
         let response = server.tcp().exchange(&query)?.context("no response")?;
         ensure!(response.len() > 60_000, "{name}: {}", response.len());
     }
-    let resident = server.process().anonymous_kib()?;
+    let resident = server.process.anonymous_kib()?;
     eprintln!(
         "{UNIQUE_NAMES} names, {} connections: {resident} KiB",
         connections.len()
@@ -133,7 +133,7 @@ fn flood_of_names_keeps_memory_bounded_and_popular_names_cached() -> anyhow::Res
 #[test]
 fn concurrent_large_answers_keep_memory_bounded_and_are_all_sent() -> anyhow::Result<()> {
     let (_upstream, server) = start()?;
-    let before = server.process().peak_kib()?;
+    let before = server.process.peak_kib()?;
     let mut connections = burst_connections(server.addr())?;
     for (number, connection) in connections.iter_mut().enumerate() {
         send_txt_query(connection, &format!("n{number}.burst.test"))?;
@@ -148,7 +148,7 @@ fn concurrent_large_answers_keep_memory_bounded_and_are_all_sent() -> anyhow::Re
     for connection in &mut connections {
         read_large(connection)?;
     }
-    let added = server.process().peak_kib()? - before;
+    let added = server.process.peak_kib()? - before;
     eprintln!("{} answers at once: {added} KiB more", connections.len());
     ensure!(added < BURST_KIB, "{added} KiB more");
     Ok(())
@@ -157,12 +157,12 @@ fn concurrent_large_answers_keep_memory_bounded_and_are_all_sent() -> anyhow::Re
 #[test]
 fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
     let upstreams = [ScriptedUpstream::silent()?, ScriptedUpstream::silent()?];
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . {} {}\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . {} {}\n}}\n",
         upstreams[0].addr(),
         upstreams[1].addr()
     ))?;
-    let before = server.process().peak_kib()?;
+    let before = server.process.peak_kib()?;
     let mut connections = CLIENTS
         .into_iter()
         .flat_map(|client| (0..WAITING_CONNECTIONS).map(move |_| client))
@@ -182,7 +182,7 @@ fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
             ensure!(is_failure, "{response:?}");
         }
     }
-    let taken = server.process().peak_kib()? - before;
+    let taken = server.process.peak_kib()? - before;
     let count = connections.len() * PIPELINED;
     eprintln!("{count} queries at once: {taken} KiB");
     ensure!(taken < WAITING_KIB, "{taken} KiB");
@@ -193,7 +193,7 @@ fn queries_that_wait_leave_memory_bounded() -> anyhow::Result<()> {
 fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
     allow_open_files(OPEN_FILES)?;
     let (_upstream, server) = start()?;
-    let before = server.process().peak_kib()?;
+    let before = server.process.peak_kib()?;
     let mut half = vec![0; 32_768];
     half[..2].copy_from_slice(&[255, 255]);
     let mut connections = Vec::new();
@@ -209,7 +209,7 @@ fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
     let mut other = stream_from(address(*BURST_CLIENTS.start()), server.addr(), None)?;
     send_txt_query(&mut other, "n0.half.test")?;
     read_large(&mut other)?;
-    let taken = server.process().peak_kib()? - before;
+    let taken = server.process.peak_kib()? - before;
     eprintln!("{} half messages: {taken} KiB", connections.len());
     ensure!(taken < UNFINISHED_KIB, "{taken} KiB");
     Ok(())
@@ -217,7 +217,7 @@ fn messages_that_are_not_finished_leave_memory_bounded() -> anyhow::Result<()> {
 
 /// Starts a caching server and an upstream that returns an address and a large TXT RRset for every
 /// name.
-fn start() -> anyhow::Result<(ScriptedUpstream, DnsServer)> {
+fn start() -> anyhow::Result<(ScriptedUpstream, TestServer)> {
     let upstream = ScriptedUpstream::start(|query| match query.qtype {
         Rtype::TXT if query.tcp => (0..234)
             .fold(ReplyBuilder::to(query), |reply, _| {
@@ -227,8 +227,8 @@ fn start() -> anyhow::Result<(ScriptedUpstream, DnsServer)> {
         Rtype::TXT => ReplyBuilder::to(query).truncated().send(),
         _ => ReplyBuilder::to(query).a([192, 0, 2, 1], 3600).send(),
     })?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . {} {{\n prefer_udp\n }}\n cache\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . {} {{\n prefer_udp\n }}\n cache\n}}\n",
         upstream.addr()
     ))?;
     Ok((upstream, server))

@@ -11,31 +11,33 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::median_limit;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::NO_REACHABLE_AUTHORITY;
 use super::answer::addresses;
 use super::answer::ede;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::portolan;
 
 /// Starts a server that answers `local.test` itself and forwards other names.
-fn server(upstreams: &[SocketAddr]) -> anyhow::Result<DnsServer> {
+fn server(upstreams: &[SocketAddr]) -> anyhow::Result<TestServer> {
     let upstreams: Vec<String> = upstreams.iter().map(SocketAddr::to_string).collect();
     let corefile = format!(
-        ".:PORT {{\n errors\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
+        ".:@dns {{\n errors\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstreams.join(" ")
     );
-    DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
+    TestServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
 /// Returns a loopback address with no listener.
@@ -201,7 +203,7 @@ fn without_upstreams_local_names_are_answered_and_others_fail() -> anyhow::Resul
         let response = client.query("local.test", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["192.0.2.7"]));
     }
-    server.process().wait_for_line("connection refused")?;
+    server.process.wait_for_line("connection refused")?;
     Ok(())
 }
 
@@ -215,7 +217,7 @@ fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<(
         let took = start.elapsed();
         assert_eq!(rcode(&response), ResponseCode::ServFail);
         assert_eq!(ede(&response), Some(NO_REACHABLE_AUTHORITY));
-        assert!(took <= Duration::from_secs(3), "{took:?}");
+        assert!(took <= time_limit(Duration::from_secs(3)), "{took:?}");
     }
     // Queries that wait for upstreams do not delay local answers.
     std::thread::scope(|scope| {
@@ -233,7 +235,10 @@ fn timing_silent_upstreams_fail_before_the_client_gives_up() -> anyhow::Result<(
             })
             .collect();
         took.sort_unstable();
-        assert!(took[25] < Duration::from_millis(10), "{took:?}");
+        assert!(
+            took[25] < median_limit(Duration::from_millis(10)),
+            "{took:?}"
+        );
     });
     Ok(())
 }
@@ -249,14 +254,16 @@ fn an_upstream_that_comes_back_is_used_again() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::start_at(addr, |query| {
         ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send()
     })?;
-    let start = clock();
-    for number in 1.. {
-        if rcode(&server.udp().send_query(&nth(number))?) == ResponseCode::NoError {
-            break;
-        }
-        assert!(start.elapsed() < TEST_TIMEOUT, "never used again");
-        pause(Duration::from_millis(20));
-    }
+    let mut number = 0;
+    eventually(|| {
+        number += 1;
+        let response = server.udp().send_query(&nth(number))?;
+        anyhow::ensure!(
+            rcode(&response) == ResponseCode::NoError,
+            "never used again"
+        );
+        Ok(())
+    })?;
     assert!(upstream.count() >= 1);
     Ok(())
 }
@@ -268,11 +275,11 @@ fn each_zone_has_its_upstream() -> anyhow::Result<()> {
         ScriptedUpstream::answering(60)?,
     );
     let corefile = format!(
-        ".:PORT {{\n forward a.test {} {{\n except no.a.test\n }}\n forward test {}\n}}\n",
+        ".:@dns {{\n forward a.test {} {{\n except no.a.test\n }}\n forward test {}\n}}\n",
         inner.addr(),
         outer.addr()
     );
-    let server = DnsServer::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     for (name, expected, at) in [
         ("a.test", ResponseCode::NoError, [1, 0]),
         ("x.A.test", ResponseCode::NoError, [2, 0]),
@@ -300,16 +307,16 @@ fn an_upstream_may_be_on_an_interface_with_a_dot_in_its_name() -> anyhow::Result
     let link = "ip link add eth0.10 type veth peer name other";
     namespace.run(&link.split(' ').collect::<Vec<_>>(), "")?;
     let launch = || portolan().file("resolv.conf", "nameserver fe80::1%eth0.10\n");
-    let corefile = ".:PORT {\n forward . ./resolv.conf\n}\n";
-    namespace.enter(|| DnsServer::launch(launch, corefile).map(drop))
+    let corefile = ".:@dns {\n forward . ./resolv.conf\n}\n";
+    namespace.enter(|| TestServer::launch(launch(), corefile).map(drop))
 }
 
 #[test]
 fn block_for_a_special_use_zone_forwards_to_its_upstream() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let addr = upstream.addr();
-    let server = DnsServer::start(&format!(
-        "onion:PORT {{\n forward . {addr}\n}}\n.:PORT {{\n forward . {addr}\n}}\n"
+    let server = TestServer::start(&format!(
+        "onion:@dns {{\n forward . {addr}\n}}\n.:@dns {{\n forward . {addr}\n}}\n"
     ))?;
     for (name, expected) in [
         ("service.onion", ResponseCode::NoError),
@@ -333,8 +340,8 @@ fn truncated_answer_is_relayed_or_retried_over_tcp() -> anyhow::Result<()> {
         ("{\n prefer_udp\n }", false),
         ("{\n force_tcp\n }", false),
     ] {
-        let server = DnsServer::start(&format!(
-            ".:PORT {{\n forward . {addr} {options}\n cache\n}}\n"
+        let server = TestServer::start(&format!(
+            ".:@dns {{\n forward . {addr} {options}\n cache\n}}\n"
         ))?;
         for _ in 0..2 {
             let response = server.udp().query("a.test", RecordType::A)?;
@@ -353,24 +360,24 @@ fn truncated_answer_is_relayed_or_retried_over_tcp() -> anyhow::Result<()> {
 #[test]
 fn timing_server_that_forwards_to_itself_recovers() -> anyhow::Result<()> {
     let corefile = "\
-.:PORT {
+.:@dns {
     errors
     hosts hosts {
         fallthrough
     }
-    forward . 127.0.0.1:PORT
+    forward . 127.0.0.1:@dns
     cache
 }
 ";
-    let server = DnsServer::with_hosts(corefile, "192.0.2.7 local.test\n")?;
+    let server = TestServer::with_hosts(corefile, "192.0.2.7 local.test\n")?;
     let start = clock();
     let response = server.udp().send_query(&nth(1))?;
     assert_eq!(rcode(&response), ResponseCode::ServFail);
-    assert!(start.elapsed() < Duration::from_millis(4_500));
+    assert!(start.elapsed() < time_limit(Duration::from_millis(4_500)));
     let response = server.udp().query("local.test", RecordType::A)?;
     assert_eq!(addresses(&response), ips(&["192.0.2.7"]));
     // The query causes no storm: the looped copy joins the original's in-flight exchange.
-    let errors = server.process().lines();
+    let errors = server.process.lines();
     assert!(
         errors
             .iter()

@@ -8,19 +8,19 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use super::upstream::after;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// The longest time that loop detection may take on an idle machine.
@@ -31,7 +31,7 @@ const LOOP_MESSAGE: &str = "forwarding loop: upstream asks";
 
 #[test]
 fn server_that_is_its_own_upstream_fails_fast_and_logs_once() -> anyhow::Result<()> {
-    let server = DnsServer::start(".:PORT {\n errors\n loop\n forward . 127.0.0.1:PORT\n}\n")?;
+    let server = TestServer::start(".:@dns {\n errors\n loop\n forward . 127.0.0.1:@dns\n}\n")?;
     assert!(fails_soon(&server)?, "{}", server.output());
     assert_loop_ended(&[&server])
 }
@@ -39,11 +39,11 @@ fn server_that_is_its_own_upstream_fails_fast_and_logs_once() -> anyhow::Result<
 #[test]
 fn servers_that_forward_to_each_other_fail_fast() -> anyhow::Result<()> {
     let other = free_port();
-    let first = DnsServer::start(&format!(
-        ".:PORT {{\n errors\n forward . 127.0.0.1:{other}\n}}\n\
-         own.test:PORT {{\n hosts {{\n 192.0.2.7 a.own.test\n }}\n}}\n"
+    let first = TestServer::start(&format!(
+        ".:@dns {{\n errors\n forward . 127.0.0.1:{other}\n}}\n\
+         own.test:@dns {{\n hosts {{\n 192.0.2.7 a.own.test\n }}\n}}\n"
     ))?;
-    let second = DnsServer::start(&format!(
+    let second = TestServer::start(&format!(
         ".:{other} {{\n errors\n forward . {}\n}}\n",
         first.addr()
     ))?;
@@ -64,8 +64,8 @@ fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result
     // the second.
     for from in ["127.0.0.2", "127.0.0.3"] {
         let router = SocketAddr::from((Ipv4Addr::new(127, 0, 0, 2), free_port()));
-        let server = DnsServer::start(&format!(
-            ".:PORT {{\n errors\n cache\n forward . {router}\n}}\n"
+        let server = TestServer::start(&format!(
+            ".:@dns {{\n errors\n cache\n forward . {router}\n}}\n"
         ))?;
         let _dnsmasq = ProcessBuilder::new("/usr/sbin/dnsmasq")
             .args([
@@ -89,7 +89,7 @@ fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result
                 .query("router.test", RecordType::A)
                 .ok()
         };
-        wait_for(asked).expect("the router serves");
+        eventually(asked).expect("the router serves");
         assert!(fails_soon(&server)?, "{from}: {}", server.output());
         // Names that the router answers itself are not affected.
         let response = server.udp().query("router.test", RecordType::A)?;
@@ -103,17 +103,17 @@ fn loop_through_a_router_is_detected_from_any_source_address() -> anyhow::Result
 fn a_loop_through_another_block_fails_soon() -> anyhow::Result<()> {
     let other = free_port();
     let upstream = ScriptedUpstream::answering(60)?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n errors\n forward . 127.0.0.1:{other}\n}}\n\
-         good.test:PORT {{\n forward . {}\n}}\n\
-         .:{other} {{\n errors\n forward . 127.0.0.1:PORT\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n errors\n forward . 127.0.0.1:{other}\n}}\n\
+         good.test:@dns {{\n forward . {}\n}}\n\
+         .:{other} {{\n errors\n forward . 127.0.0.1:@dns\n}}\n",
         upstream.addr()
     ))?;
     assert!(fails_soon(&server)?, "{}", server.output());
     let response = server.udp().query("a.good.test", RecordType::A)?;
     assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
     let log_count = || server.output().matches(LOOP_MESSAGE).count();
-    wait_for(|| (log_count() > 0).then_some(()));
+    eventually(|| log_count() > 0);
     assert!((1..=2).contains(&log_count()), "{}", server.output());
     assert_idle(&server)
 }
@@ -125,8 +125,8 @@ fn forwarding_to_another_block_is_not_a_loop() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::start(|query| {
         after(1900, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
     })?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . 127.0.0.1:{other}\n}}\n\
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . 127.0.0.1:{other}\n}}\n\
          .:{other} {{\n forward . {} {{\n read_timeout 3s\n }}\n}}\n",
         upstream.addr()
     ))?;
@@ -157,7 +157,7 @@ fn forwarding_to_another_block_is_not_a_loop() -> anyhow::Result<()> {
 
 /// Checks that queries fail with SERVFAIL, and returns whether three of them fail quickly. Others
 /// may be slow on a busy machine.
-fn fails_soon(server: &DnsServer) -> anyhow::Result<bool> {
+fn fails_soon(server: &TestServer) -> anyhow::Result<bool> {
     let mut soon = 0;
     for index in 0..20 {
         let start = clock();
@@ -175,10 +175,10 @@ fn fails_soon(server: &DnsServer) -> anyhow::Result<bool> {
 }
 
 /// Checks that each server logged the loop exactly once and is idle again.
-fn assert_loop_ended(servers: &[&DnsServer]) -> anyhow::Result<()> {
+fn assert_loop_ended(servers: &[&TestServer]) -> anyhow::Result<()> {
     for server in servers {
         let log_count = || server.output().matches(LOOP_MESSAGE).count();
-        wait_for(|| (log_count() > 0).then_some(()));
+        eventually(|| log_count() > 0);
         assert_eq!(log_count(), 1, "{}", server.output());
         assert_idle(server)?;
     }
@@ -186,7 +186,7 @@ fn assert_loop_ended(servers: &[&DnsServer]) -> anyhow::Result<()> {
 }
 
 /// Checks that the server uses little CPU time, which shows that no query is still looping.
-fn assert_idle(server: &DnsServer) -> anyhow::Result<()> {
+fn assert_idle(server: &TestServer) -> anyhow::Result<()> {
     let used = server.cpu_seconds()?;
     pause(Duration::from_secs(2));
     assert!(server.cpu_seconds()? - used < 0.5, "still going round");

@@ -19,6 +19,7 @@ use portolan_testkit::tls::TlsFront;
 use portolan_testkit::upstream::ReceivedQuery;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::wait::time_limit;
 use tokio::runtime::Runtime;
 
 use super::answer::NETWORK_ERROR;
@@ -29,8 +30,8 @@ use super::encrypted::NAME;
 use super::encrypted::TestCa;
 use super::faults::expect_one_address;
 use super::faults::print_report;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// The highest acceptable latency with TCP and TLS upstreams.
 const MAX_LATENCY: Duration = Duration::from_millis(1500);
@@ -81,8 +82,8 @@ fn timing_fault_one_tcp_upstream_sends_incomplete_responses() -> anyhow::Result<
             ScriptedUpstream::start(script)?,
             ScriptedUpstream::answering(60)?,
         );
-        let server = DnsServer::start(&format!(
-            ".:PORT {{\n forward . {} {} {{\n force_tcp\n }}\n}}\n",
+        let server = TestServer::start(&format!(
+            ".:@dns {{\n forward . {} {} {{\n force_tcp\n }}\n}}\n",
             broken.addr(),
             sound.addr()
         ))?;
@@ -99,8 +100,8 @@ fn timing_fault_one_tls_upstream_sends_incomplete_responses() -> anyhow::Result<
     let sound = ScriptedUpstream::answering(60)?;
     let good = runtime.block_on(TlsFront::start(&identity, sound.addr()))?;
     let serve = |broken: SocketAddr| {
-        DnsServer::start(&format!(
-            ".:PORT {{\n forward . tls://127.0.0.1%{NAME}:{} tls://127.0.0.1%{NAME}:{} {{\n  \
+        TestServer::start(&format!(
+            ".:@dns {{\n forward . tls://127.0.0.1%{NAME}:{} tls://127.0.0.1%{NAME}:{} {{\n  \
              tls {}\n }}\n}}\n",
             broken.port(),
             good.addr().port(),
@@ -128,8 +129,8 @@ fn timing_fault_one_tls_upstream_sends_incomplete_responses() -> anyhow::Result<
 fn timing_fault_only_upstream_sends_incomplete_responses() -> anyhow::Result<()> {
     for (way, script) in FAILURE_MODES {
         let broken = ScriptedUpstream::start(script)?;
-        let server = DnsServer::start(&format!(
-            ".:PORT {{\n hosts {{\n  192.0.2.7 local.test\n  fallthrough\n }}\n \
+        let server = TestServer::start(&format!(
+            ".:@dns {{\n hosts {{\n  192.0.2.7 local.test\n  fallthrough\n }}\n \
              forward . {} {{\n force_tcp\n }}\n}}\n",
             broken.addr()
         ))?;
@@ -142,7 +143,10 @@ fn timing_fault_only_upstream_sends_incomplete_responses() -> anyhow::Result<()>
             [Some(NO_REACHABLE_AUTHORITY), Some(NETWORK_ERROR)].contains(&error_code),
             "{way}: {error_code:?}"
         );
-        assert!(start.elapsed() <= Duration::from_secs(3), "{way}");
+        assert!(
+            start.elapsed() <= time_limit(Duration::from_secs(3)),
+            "{way}"
+        );
         let local = server.udp().query("local.test", RecordType::A)?;
         assert_eq!(rcode(&local), ResponseCode::NoError, "{way}");
         // Reconnections to an upstream that never answers are limited.
@@ -156,7 +160,7 @@ fn timing_fault_only_upstream_sends_incomplete_responses() -> anyhow::Result<()>
 }
 
 /// Sends 50 queries/s for two seconds and checks that each is answered correctly and in time.
-fn assert_clients_unaffected(server: &DnsServer, what: &str) -> anyhow::Result<()> {
+fn assert_clients_unaffected(server: &TestServer, what: &str) -> anyhow::Result<()> {
     let plan = LoadPlan {
         names: (0..100).map(|n| format!("n{n}.outside")).collect(),
         timeout: Duration::from_secs(4),
@@ -171,7 +175,11 @@ fn assert_clients_unaffected(server: &DnsServer, what: &str) -> anyhow::Result<(
         "{what}: {:?}",
         report.wrong
     );
-    assert!(report.max <= MAX_LATENCY, "{what}: {:?}", report.max);
+    assert!(
+        report.max <= time_limit(MAX_LATENCY),
+        "{what}: {:?}",
+        report.max
+    );
     Ok(())
 }
 

@@ -17,15 +17,17 @@ use portolan_testkit::process::clock;
 use portolan_testkit::upstream::ReceivedQuery;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::wait::median_limit;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
 use super::faults::expect_one_address;
 use super::faults::print_report;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use super::upstream::after;
+use crate::server::TestServer;
 
 /// The number of forged responses that precede the real one.
 const FORGED_RESPONSES: usize = 20;
@@ -39,11 +41,11 @@ const FLOOD: usize = 1_000;
 
 /// Starts a caching server that answers `local.test` itself and forwards other names to
 /// `upstreams`.
-fn server(upstreams: &str) -> anyhow::Result<DnsServer> {
+fn server(upstreams: &str) -> anyhow::Result<TestServer> {
     let corefile = format!(
-        ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n cache\n forward . {upstreams}\n errors\n}}\n"
+        ".:@dns {{\n hosts hosts {{\n fallthrough\n }}\n cache\n forward . {upstreams}\n errors\n}}\n"
     );
-    DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
+    TestServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
 /// Returns a forged or malformed response. The first label of the query name selects the kind.
@@ -106,7 +108,10 @@ fn forged_responses_do_not_hide_the_real_answer() -> anyhow::Result<()> {
     report(&format!(
         "twenty lies before the truth: slowest {slowest:?}"
     ));
-    assert!(slowest <= Duration::from_millis(350), "{slowest:?}");
+    assert!(
+        slowest <= time_limit(Duration::from_millis(350)),
+        "{slowest:?}"
+    );
     Ok(())
 }
 
@@ -178,9 +183,13 @@ fn timing_a_flood_of_garbage_from_one_of_two_loses_nothing() -> anyhow::Result<(
         foreign.wrong
     );
     assert_eq!((local.lost, local.wrong.len()), (0, 0), "{:?}", local.wrong);
-    assert!(local.p50 < Duration::from_millis(10), "{:?}", local.p50);
+    assert!(
+        local.p50 < median_limit(Duration::from_millis(10)),
+        "{:?}",
+        local.p50
+    );
     assert!(hostile.count() > 0, "nobody asked it");
-    assert!(server.process().resident_kib()? < 100_000);
+    assert!(server.process.resident_kib()? < 100_000);
     Ok(())
 }
 
@@ -216,7 +225,10 @@ fn large_response_passes_over_tcp_and_is_truncated_for_udp_timing() -> anyhow::R
         assert_eq!(addresses(&local), ips(&["192.0.2.7"]));
     }
     report(&format!("60,000 octets over TCP: slowest {slowest:?}"));
-    assert!(slowest <= Duration::from_millis(350), "{slowest:?}");
+    assert!(
+        slowest <= time_limit(Duration::from_millis(350)),
+        "{slowest:?}"
+    );
     Ok(())
 }
 

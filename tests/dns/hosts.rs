@@ -7,23 +7,21 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::TEST_TIMEOUT;
-use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
 use super::answer::soa;
 use super::answer::types;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// Returns a Corefile that reads the file `hosts`, with `properties` inside the directive and
 /// `rest` after it.
 fn corefile(properties: &str, rest: &str) -> String {
-    format!(".:PORT {{\n hosts hosts {{\n{properties}\n }}\n{rest}\n}}\n")
+    format!(".:@dns {{\n hosts hosts {{\n{properties}\n }}\n{rest}\n}}\n")
 }
 
 /// A hosts file with IPv4, IPv6 and wildcard entries.
@@ -38,21 +36,21 @@ const HOSTS: &str = "\
 
 #[test]
 fn inline_entries_are_served_if_the_file_is_missing() -> anyhow::Result<()> {
-    let server = DnsServer::start(".:PORT {\n hosts nowhere {\n 10.0.0.1 example.org\n }\n}\n")?;
+    let server = TestServer::start(".:@dns {\n hosts nowhere {\n 10.0.0.1 example.org\n }\n}\n")?;
     for client in server.both() {
         let response = client.query("example.org", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["10.0.0.1"]));
         assert_eq!(response.answers[0].ttl, 3600);
     }
     server
-        .process()
+        .process
         .wait_for_line("File does not exist: nowhere")?;
     Ok(())
 }
 
 #[test]
 fn a_name_has_the_addresses_of_each_family() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(&corefile("ttl 77", ""), HOSTS)?;
+    let server = TestServer::with_hosts(&corefile("ttl 77", ""), HOSTS)?;
     for client in server.both() {
         for (name, qtype, expected) in [
             ("a.test", RecordType::A, &["192.0.2.1", "192.0.2.2"][..]),
@@ -73,7 +71,7 @@ fn a_name_has_the_addresses_of_each_family() -> anyhow::Result<()> {
 
 #[test]
 fn addresses_rotate() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(&corefile("", ""), HOSTS)?;
+    let server = TestServer::with_hosts(&corefile("", ""), HOSTS)?;
     for client in server.both() {
         let mut first = Vec::new();
         for _ in 0..8 {
@@ -92,7 +90,7 @@ fn addresses_rotate() -> anyhow::Result<()> {
 fn other_types_of_a_known_name_get_nodata_with_a_soa() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let forward = format!(" forward . {}", upstream.addr());
-    let server = DnsServer::with_hosts(&corefile("negative_ttl 7\nfallthrough", &forward), HOSTS)?;
+    let server = TestServer::with_hosts(&corefile("negative_ttl 7\nfallthrough", &forward), HOSTS)?;
     for client in server.both() {
         for qtype in [
             RecordType::AAAA,
@@ -122,7 +120,7 @@ fn unsupported_types_fall_through_if_configured() -> anyhow::Result<()> {
     let forward = format!(" forward . {}", upstream.addr());
     let properties = "fallthrough test\nfallthrough_unsupported";
     let hosts = format!("{HOSTS}192.0.2.4 v4.example\n");
-    let server = DnsServer::with_hosts(&corefile(properties, &forward), &hosts)?;
+    let server = TestServer::with_hosts(&corefile(properties, &forward), &hosts)?;
     for (name, qtype, asked) in [
         ("v4.test", RecordType::A, 0),
         ("v4.test", RecordType::AAAA, 0),
@@ -141,7 +139,7 @@ fn unsupported_types_fall_through_if_configured() -> anyhow::Result<()> {
 fn addresses_have_ptr_records() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let forward = format!(" forward . {}", upstream.addr());
-    let server = DnsServer::with_hosts(&corefile("", &forward), HOSTS)?;
+    let server = TestServer::with_hosts(&corefile("", &forward), HOSTS)?;
     for client in server.both() {
         let response = client.query("1.2.0.192.in-addr.arpa", RecordType::PTR)?;
         let mut names: Vec<String> = response
@@ -183,10 +181,10 @@ fn addresses_have_ptr_records() -> anyhow::Result<()> {
 fn ptr_records_are_served_regardless_of_zones() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
-        ".:PORT {{\n hosts hosts test {{\n fallthrough\n }}\n forward . {}\n}}\n",
+        ".:@dns {{\n hosts hosts test {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = DnsServer::with_hosts(&corefile, HOSTS)?;
+    let server = TestServer::with_hosts(&corefile, HOSTS)?;
     let response = server
         .udp()
         .query("3.2.0.192.in-addr.arpa", RecordType::PTR)?;
@@ -197,7 +195,7 @@ fn ptr_records_are_served_regardless_of_zones() -> anyhow::Result<()> {
 
 #[test]
 fn no_reverse_disables_ptr_records() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(&corefile("no_reverse", ""), HOSTS)?;
+    let server = TestServer::with_hosts(&corefile("no_reverse", ""), HOSTS)?;
     let response = server
         .udp()
         .query("1.2.0.192.in-addr.arpa", RecordType::PTR)?;
@@ -207,7 +205,7 @@ fn no_reverse_disables_ptr_records() -> anyhow::Result<()> {
 
 #[test]
 fn wildcard_matches_one_label() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
+    let server = TestServer::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
     for client in server.both() {
         for (name, expected) in [
             ("x.wild.test", Some("192.0.2.9")),
@@ -249,7 +247,7 @@ fn unknown_names_fail_or_fall_through() -> anyhow::Result<()> {
         ("fallthrough", true, true),
         ("fallthrough test", true, false),
     ] {
-        let server = DnsServer::with_hosts(&corefile(properties, &forward), HOSTS)?;
+        let server = TestServer::with_hosts(&corefile(properties, &forward), HOSTS)?;
         for (name, passes) in [("x.test", within), ("x.example", outside)] {
             let response = server.udp().query(name, RecordType::A)?;
             let expected = if passes {
@@ -265,32 +263,28 @@ fn unknown_names_fail_or_fall_through() -> anyhow::Result<()> {
 
 #[test]
 fn a_changed_file_is_served_soon() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
-    let file = server.process().directory().join("hosts");
+    let server = TestServer::with_hosts(&corefile("unknown_action nxdomain", ""), HOSTS)?;
+    let file = server.process.directory().join("hosts");
     std::fs::write(&file, "192.0.2.77 v4.test\n")?;
-    let start = clock();
-    loop {
+    eventually(|| {
         let found = addresses(&server.udp().query("v4.test", RecordType::A)?);
         let gone = rcode(&server.udp().query("a.test", RecordType::A)?) == ResponseCode::NXDomain;
-        if found == ips(&["192.0.2.77"]) && gone {
-            return Ok(());
-        }
-        assert!(start.elapsed() < TEST_TIMEOUT, "{found:?}, {gone}");
-        pause(Duration::from_millis(20));
-    }
+        anyhow::ensure!(found == ips(&["192.0.2.77"]) && gone, "{found:?}, {gone}");
+        Ok(())
+    })
 }
 
 #[test]
 fn a_file_is_not_served_until_its_writer_closes_it() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n192.0.2.1 b.test\n")?;
+    let server = TestServer::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n192.0.2.1 b.test\n")?;
     let is_served = |address: &str| {
         let response = server.udp().query("b.test", RecordType::A);
         response.is_ok_and(|response| addresses(&response) == ips(&[address]))
     };
-    let path = server.process().directory().join("hosts");
+    let path = server.process.directory().join("hosts");
     // The first change shows that the file is being watched.
     std::fs::write(&path, "192.0.2.2 a.test\n192.0.2.2 b.test\n")?;
-    assert!(wait_for(|| is_served("192.0.2.2").then_some(())).is_some());
+    assert!(eventually(|| is_served("192.0.2.2")));
 
     let mut file = File::create(&path)?;
     file.write_all(b"192.0.2.3 a.test\n")?;
@@ -300,22 +294,22 @@ fn a_file_is_not_served_until_its_writer_closes_it() -> anyhow::Result<()> {
     }
     file.write_all(b"192.0.2.3 b.test\n")?;
     drop(file);
-    assert!(wait_for(|| is_served("192.0.2.3").then_some(())).is_some());
+    assert!(eventually(|| is_served("192.0.2.3")));
     Ok(())
 }
 
 #[test]
 fn a_file_that_is_never_closed_is_served_in_the_end() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n")?;
-    let path = server.process().directory().join("hosts");
+    let server = TestServer::with_hosts(&corefile("", ""), "192.0.2.1 a.test\n")?;
+    let path = server.process.directory().join("hosts");
     let mut file = File::options().append(true).open(path)?;
     file.write_all(b"192.0.2.2 b.test\n")?;
     let is_served = || {
         let response = server.udp().query("b.test", RecordType::A).ok()?;
         (addresses(&response) == ips(&["192.0.2.2"])).then_some(())
     };
-    // The server waits ten seconds, which may exceed the timeout of one `wait_for`.
-    let served = wait_for(is_served).or_else(|| wait_for(is_served));
+    // The server waits ten seconds for the writer.
+    let served = eventually(is_served);
     assert!(served.is_some(), "{}", server.output());
     Ok(())
 }

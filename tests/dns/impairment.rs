@@ -17,10 +17,11 @@ use portolan_testkit::netns::PacketImpairment;
 use portolan_testkit::upstream::ReceivedQuery;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::wait::time_limit;
 
 use super::faults::print_report;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
@@ -75,8 +76,8 @@ fn run_impaired(
             ScriptedUpstream::start(respond)?,
         ];
         let [first, second] = upstreams.each_ref().map(|upstream| upstream.addr());
-        let server = DnsServer::start(&format!(
-            ".:PORT {{\n forward . {first} {second} {{\n{settings} }}\n}}\n"
+        let server = TestServer::start(&format!(
+            ".:@dns {{\n forward . {first} {second} {{\n{settings} }}\n}}\n"
         ))?;
         let ports = [first.port(), second.port()];
         let impairment = match PacketImpairment::start(&namespace, &ports, decide) {
@@ -111,7 +112,11 @@ fn timing_fault_all_packets_are_delayed() -> anyhow::Result<()> {
         return Ok(());
     };
     report.ensure_all_correct(QUERY_COUNT)?;
-    assert!(report.p99 <= Duration::from_millis(500), "{:?}", report.p99);
+    assert!(
+        report.p99 <= time_limit(Duration::from_millis(500)),
+        "{:?}",
+        report.p99
+    );
     Ok(())
 }
 
@@ -128,7 +133,11 @@ fn timing_fault_answers_overtake_each_other() -> anyhow::Result<()> {
             return Ok(());
         };
         report.ensure_all_correct(QUERY_COUNT)?;
-        assert!(report.p99 <= Duration::from_secs(1), "{:?}", report.p99);
+        assert!(
+            report.p99 <= time_limit(Duration::from_secs(1)),
+            "{:?}",
+            report.p99
+        );
     }
     Ok(())
 }
@@ -146,7 +155,11 @@ fn timing_fault_one_packet_in_twenty_is_damaged() -> anyhow::Result<()> {
             return Ok(());
         };
         report.ensure_all_correct(QUERY_COUNT)?;
-        assert!(report.p99 <= Duration::from_secs(1), "{:?}", report.p99);
+        assert!(
+            report.p99 <= time_limit(Duration::from_secs(1)),
+            "{:?}",
+            report.p99
+        );
     }
     Ok(())
 }

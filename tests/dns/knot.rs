@@ -10,7 +10,7 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 /// A running Knot DNS server. By default it serves the unsigned zone `ilude.com` and the signed
 /// zone `signed.test`.
@@ -157,7 +157,7 @@ impl Knot {
             let key = text.lines().find(|line| line.contains(" DNSKEY 257 "))?;
             Some(key.to_owned())
         };
-        wait_for(key).with_context(|| format!("keymgr shows no key of {apex}"))
+        eventually(key).with_context(|| format!("keymgr shows no key of {apex}"))
     }
 
     pub(super) fn addr(&self) -> SocketAddr {

@@ -10,8 +10,8 @@ use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// Starts an upstream that returns four addresses for every name.
@@ -34,13 +34,16 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
 fn servers(
     upstream: &ScriptedUpstream,
     loadbalance: &str,
-) -> anyhow::Result<[(DnsServer, &'static str); 3]> {
+) -> anyhow::Result<[(TestServer, &'static str); 3]> {
     let forward = format!("forward . {}", upstream.addr());
     let hosts = "hosts none {\n 192.0.2.1 a.test\n 192.0.2.2 a.test\n 198.51.100.3 a.test\n \
                  198.51.100.4 a.test\n }";
     let start = |rest: &str| {
         let launch = || portolan().file("weights", "a.test\n192.0.2.2 255\n# the others weigh 1\n");
-        DnsServer::launch(launch, &format!(".:PORT {{\n {loadbalance}\n {rest}\n}}\n"))
+        TestServer::launch(
+            launch(),
+            &format!(".:@dns {{\n {loadbalance}\n {rest}\n}}\n"),
+        )
     };
     Ok([
         (start(&forward)?, "forwarded"),

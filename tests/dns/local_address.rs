@@ -9,20 +9,20 @@ use std::time::Duration;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// Starts a server on all addresses that answers `local.test` itself and forwards other names.
-fn server(upstream: &ScriptedUpstream) -> anyhow::Result<DnsServer> {
+fn server(upstream: &ScriptedUpstream) -> anyhow::Result<TestServer> {
     let corefile = format!(
-        ".:PORT {{\n log\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n cache\n}}\n",
+        ".:@dns {{\n log\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n cache\n}}\n",
         upstream.addr()
     );
-    DnsServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
+    TestServer::with_hosts(&corefile, "192.0.2.7 local.test\n")
 }
 
 /// Sends a query from an unconnected socket bound to `client`, and returns the source address of
@@ -65,10 +65,10 @@ fn response_comes_from_the_queried_address() -> anyhow::Result<()> {
 fn wildcard_binds_respond_from_the_queried_address() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
-        ".:PORT {{\n bind 0.0.0.0 ::\n forward . {}\n cache\n}}\n",
+        ".:@dns {{\n bind 0.0.0.0 ::\n forward . {}\n cache\n}}\n",
         upstream.addr()
     );
-    let server = DnsServer::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     for (client, ip) in [
         ("127.0.0.1", "127.0.0.2"),
         ("0.0.0.0", "127.0.0.3"),
@@ -90,10 +90,10 @@ fn wildcard_binds_respond_from_the_queried_address() -> anyhow::Result<()> {
 fn specific_binds_respond_from_their_own_address() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
-        ".:PORT {{\n bind 127.0.0.1 127.0.0.2\n forward . {}\n}}\n",
+        ".:@dns {{\n bind 127.0.0.1 127.0.0.2\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = DnsServer::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     for ip in ["127.0.0.1", "127.0.0.2"] {
         let asked = server.at(ip)?;
         assert_eq!(response_source("127.0.0.5", asked, "a.outside")?, asked);
@@ -116,14 +116,14 @@ fn client_address_is_logged_in_its_own_family() -> anyhow::Result<()> {
         assert_eq!(addresses(&response), ips(&["192.0.2.7"]));
     }
     let logged = || {
-        let lines = server.process().lines();
+        let lines = server.process.lines();
         let about: Vec<String> = lines
             .into_iter()
             .filter(|line| line.contains("local.test."))
             .collect();
         (about.len() == 4).then_some(about)
     };
-    let lines = wait_for(logged).expect("four lines in the log");
+    let lines = eventually(logged).expect("four lines in the log");
     let with = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
     assert_eq!(with("::ffff"), 0, "{lines:#?}");
     assert_eq!(

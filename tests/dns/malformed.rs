@@ -14,12 +14,12 @@ use portolan_testkit::client::Query;
 
 use super::answer::rcode;
 use super::answer::types;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// A Corefile with one hosts file and no upstream.
 const COREFILE: &str = "\
-.:PORT {
+.:@dns {
     bind 127.0.0.1
     errors
     hosts hosts {
@@ -154,7 +154,7 @@ fn header_only() -> Vec<(&'static str, Vec<u8>, u16)> {
 
 #[test]
 fn responses_and_fragments_are_not_answered_over_udp() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     for message in ignored() {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
         socket.connect(server.addr())?;
@@ -171,7 +171,7 @@ fn responses_and_fragments_are_not_answered_over_udp() -> anyhow::Result<()> {
 
 #[test]
 fn responses_and_fragments_are_not_answered_over_tcp() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     let mut connection = server.tcp().connect()?;
     for message in ignored() {
         connection.send(&message)?;
@@ -184,7 +184,7 @@ fn responses_and_fragments_are_not_answered_over_tcp() -> anyhow::Result<()> {
 
 #[test]
 fn invalid_queries_are_answered_with_only_a_header() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for (what, message, flags) in header_only() {
             if what == "a datagram that is too long" && client_is_tcp(&client) {
@@ -201,7 +201,7 @@ fn invalid_queries_are_answered_with_only_a_header() -> anyhow::Result<()> {
 
 #[test]
 fn extra_records_in_a_query_are_ignored() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     // a.test A IN 0 192.0.2.9, by a pointer to the question.
     let record = b"\xc0\x0c\0\x01\0\x01\0\0\0\0\0\x04\xc0\0\x02\x09";
     // A dummy TSIG record: owner k, type 250, class ANY, three bytes of data.
@@ -239,7 +239,7 @@ fn extra_records_in_a_query_are_ignored() -> anyhow::Result<()> {
 
 #[test]
 fn flags_are_echoed_or_cleared_as_they_should_be() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     // RD and CD are echoed and AA is set by the server. TC, RA, Z, AD and the rcode are cleared.
     for (sent, expected) in [
         (0x0000, 0x8400),
@@ -260,7 +260,7 @@ fn flags_are_echoed_or_cleared_as_they_should_be() -> anyhow::Result<()> {
 
 #[test]
 fn query_name_case_is_preserved() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for name in ["a.test", "A.TEST", "a.TesT"] {
             let response = client.query(name, RecordType::A)?;
@@ -273,7 +273,7 @@ fn query_name_case_is_preserved() -> anyhow::Result<()> {
 
 #[test]
 fn other_classes_are_refused_without_an_upstream() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for class in [DNSClass::CH, DNSClass::HS, DNSClass::NONE, DNSClass::ANY] {
             let query = Query::new("version.bind", RecordType::TXT).class(class);
@@ -290,8 +290,8 @@ fn other_classes_are_refused_without_an_upstream() -> anyhow::Result<()> {
 #[test]
 fn other_classes_go_to_the_upstream_if_there_is_one() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
-    let corefile = format!(".:PORT {{\n forward . {}\n}}\n", upstream.addr());
-    let server = DnsServer::start(&corefile)?;
+    let corefile = format!(".:@dns {{\n forward . {}\n}}\n", upstream.addr());
+    let server = TestServer::start(&corefile)?;
     for (client, asked) in server.both().iter().zip(1..) {
         let query = Query::new("version.bind", RecordType::TXT).class(DNSClass::CH);
         let response = client.send_query(&query)?;
@@ -309,7 +309,7 @@ fn other_classes_go_to_the_upstream_if_there_is_one() -> anyhow::Result<()> {
 
 #[test]
 fn zone_transfers_are_refused_and_any_is_one_record() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     for client in server.both() {
         for name in ["a.test", "test", "."] {
             for qtype in [RecordType::AXFR, RecordType::IXFR] {
@@ -327,7 +327,7 @@ fn zone_transfers_are_refused_and_any_is_one_record() -> anyhow::Result<()> {
 
 #[test]
 fn randomly_corrupted_queries_do_not_crash_the_server() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(server.addr())?;
     // A linear congruential generator with a fixed seed keeps the test reproducible.

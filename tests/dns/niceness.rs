@@ -6,17 +6,17 @@ use std::fs;
 use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
-use super::server::DnsServer;
+use crate::server::TestServer;
 
 #[test]
 fn query_threads_have_priority_over_source_threads() -> anyhow::Result<()> {
     // The hosts file is read by a thread that a low-priority thread spawns.
-    let corefile = ".:PORT {\n hosts hosts {\n fallthrough\n }\n forward . 127.0.0.1:9\n}\n";
-    let server = DnsServer::with_hosts(corefile, "192.0.2.1 local.test\n")?;
-    let seen = wait_for(|| {
-        let seen = threads(server.process().pid()).ok()?;
+    let corefile = ".:@dns {\n hosts hosts {\n fallthrough\n }\n forward . 127.0.0.1:9\n}\n";
+    let server = TestServer::with_hosts(corefile, "192.0.2.1 local.test\n")?;
+    let seen = eventually(|| {
+        let seen = threads(server.process.pid()).ok()?;
         let has = |name: &str| seen.keys().any(|it| it.starts_with(name));
         let (control, own) = (seen.get("control")?, seen.get("portolan")?.first()?);
         let yields = control.iter().all(|it| it > own);

@@ -11,12 +11,13 @@ use portolan_proto::Rtype;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// Starts an upstream that answers every name with 192.0.2.N, where N is the length of the first
@@ -29,11 +30,11 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
 }
 
 /// Starts a server with `directives`, one local name, a cache and an upstream.
-fn server(upstream: &ScriptedUpstream, directives: &str) -> anyhow::Result<DnsServer> {
+fn server(upstream: &ScriptedUpstream, directives: &str) -> anyhow::Result<TestServer> {
     let hosts = "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }";
     let forward = format!("forward . {}\n cache", upstream.addr());
-    let corefile = format!(".:PORT {{\n {directives}\n {hosts}\n {forward}\n}}\n");
-    DnsServer::launch(portolan, &corefile)
+    let corefile = format!(".:@dns {{\n {directives}\n {hosts}\n {forward}\n}}\n");
+    TestServer::launch(portolan(), &corefile)
 }
 
 #[test]
@@ -257,10 +258,10 @@ fn view_receives_the_queries_that_match_it() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let block = |view: &str, directives: &str| {
         let forward = format!("forward . {}\n cache", upstream.addr());
-        format!(".:PORT {{\n {view}\n {directives}\n {forward}\n}}\n")
+        format!(".:@dns {{\n {view}\n {directives}\n {forward}\n}}\n")
     };
     let mail = block(
-        "view mail {\n expr type() in [\"MX\"] && server_port() == PORT\n }",
+        "view mail {\n expr type() in [\"MX\"] && server_port() == @dns\n }",
         "template IN MX {\n answer \"{{ .Name }} 60 IN MX 5 {{ .Meta `view/name` }}.test\"\n }",
     );
     let guests = block(
@@ -268,7 +269,7 @@ fn view_receives_the_queries_that_match_it() -> anyhow::Result<()> {
         "hosts none {\n 198.51.100.9 nas.test\n fallthrough\n }",
     );
     let others = block("", "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }");
-    let server = DnsServer::launch(portolan, &[mail, guests, others].concat())?;
+    let server = TestServer::launch(portolan(), &[mail, guests, others].concat())?;
     for (client, address) in [
         (server.udp(), "198.51.100.1"),
         (server.tcp(), "198.51.100.9"),
@@ -356,7 +357,9 @@ fn cancel_limits_how_long_a_client_waits() -> anyhow::Result<()> {
         let response = client.query("abc.test", RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::ServFail);
         let waited = start.elapsed();
-        let expected = Duration::from_millis(650)..Duration::from_millis(2000);
+        // Without `cancel`, the forwarder would give up after almost three seconds.
+        let expected = Duration::from_millis(650)
+            ..time_limit(Duration::from_secs(2)).min(Duration::from_millis(2_500));
         assert!(expected.contains(&waited), "{waited:?}");
         let response = client.query("nas.test", RecordType::A)?;
         assert_eq!(addresses(&response), ips(&["198.51.100.1"]));
@@ -387,14 +390,18 @@ fn timeouts_limits_idle_time_and_queries_per_connection() -> anyhow::Result<()> 
 
 #[test]
 fn erratic_answers_late_or_never() -> anyhow::Result<()> {
-    let erratic = "erratic {\n drop 3\n delay 2 400ms\n }";
-    let server = DnsServer::launch(portolan, &format!(".:PORT {{\n {erratic}\n}}\n"))?;
-    let client = server.udp().timeout(Duration::from_secs(2));
+    let erratic = "erratic {\n drop 3\n delay 2 1s\n }";
+    let server = TestServer::launch(portolan(), &format!(".:@dns {{\n {erratic}\n}}\n"))?;
+
     // The first and fourth queries are dropped, and every second query is delayed.
     for expected in [None, Some(false), Some(true), None, Some(true), Some(false)] {
+        let client = match expected {
+            Some(_) => server.udp(),
+            None => server.udp().timeout(Duration::from_millis(1_500)),
+        };
         let start = clock();
         let response = client.query("abc.test", RecordType::A).ok();
-        let is_late = start.elapsed() >= Duration::from_millis(390);
+        let is_late = start.elapsed() >= Duration::from_millis(990);
         let found = response.map(|response| {
             assert_eq!(addresses(&response), ips(&["192.0.2.53"]));
             is_late
@@ -412,8 +419,8 @@ fn clients_get_the_addresses_of_their_own_network() -> anyhow::Result<()> {
                  10.9.0.1 vpn.test\n localise_queries\n fallthrough\n }";
     // `log` forces the general path, and `zone` merges the hosts entries into a zone.
     for more in ["", "log", "zone test"] {
-        let corefile = format!(".:PORT {{\n {hosts}\n {forward}\n {more}\n}}\n");
-        let server = DnsServer::launch(portolan, &corefile)?;
+        let corefile = format!(".:@dns {{\n {hosts}\n {forward}\n {more}\n}}\n");
+        let server = TestServer::launch(portolan(), &corefile)?;
         for client in server.both() {
             for _ in 0..3 {
                 let response = client.query("nas.test", RecordType::A)?;

@@ -10,8 +10,8 @@ use portolan_testkit::upstream::ReplyBuilder;
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// Starts an upstream on which `cdn.test` and `shop.test` are aliases of names below `old.test`.
@@ -36,13 +36,13 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
 }
 
 /// Starts a server with `rules`, one local name, a template, a cache and an upstream.
-fn server(upstream: &ScriptedUpstream, rules: &str) -> anyhow::Result<DnsServer> {
+fn server(upstream: &ScriptedUpstream, rules: &str) -> anyhow::Result<TestServer> {
     let hosts = "hosts none {\n 198.51.100.1 nas.test\n fallthrough\n }";
     let template =
         "template IN A far.test {\n answer \"{{ .Name }} 5 IN CNAME abcde.old.test.\"\n }";
     let forward = format!("forward . {}\n cache", upstream.addr());
-    let corefile = format!(".:PORT {{\n {rules}\n {hosts}\n {template}\n {forward}\n}}\n");
-    DnsServer::launch(portolan, &corefile)
+    let corefile = format!(".:@dns {{\n {rules}\n {hosts}\n {template}\n {forward}\n}}\n");
+    TestServer::launch(portolan(), &corefile)
 }
 
 #[test]

@@ -12,7 +12,7 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::answer::addresses;
 use super::answer::ips;
@@ -20,9 +20,9 @@ use super::answer::rcode;
 use super::docker_names::await_name;
 use super::docker_names::container;
 use super::knot::Knot;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// Extra dnsmasq arguments for common router setups.
@@ -79,7 +79,7 @@ impl DnsmasqRouter {
         let router = Self { process, addr };
         let version = || router.udp().timeout(Duration::from_millis(500));
         let answers = || version().query("ready.invalid", RecordType::A).ok();
-        wait_for(answers).with_context(|| router.output())?;
+        eventually(answers).with_context(|| router.output())?;
         Ok(router)
     }
 
@@ -103,10 +103,10 @@ impl DnsmasqRouter {
 }
 
 /// Starts a server that answers container names and forwards other names.
-fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<DnsServer> {
-    DnsServer::start(&format!(
+fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<TestServer> {
+    TestServer::start(&format!(
         "\
-.:PORT {{
+.:@dns {{
     docker-cluster {{
         {}
         host_ip {HOST}
@@ -124,8 +124,8 @@ fn server(engine: &FakeEngine, upstream: SocketAddr) -> anyhow::Result<DnsServer
 }
 
 /// Counts the logged queries for a name and type.
-fn logged_queries(server: &DnsServer, name: &str, qtype: &str) -> usize {
-    let lines = server.process().lines();
+fn logged_queries(server: &TestServer, name: &str, qtype: &str) -> usize {
+    let lines = server.process.lines();
     let about = format!("{qtype} IN {name}. ");
     lines.iter().filter(|line| line.contains(&about)).count()
 }
@@ -207,7 +207,7 @@ fn a_router_remembers_that_a_container_has_no_ipv6() -> anyhow::Result<()> {
         }
         // The log is written by a thread of its own.
         let logged = || (logged_queries(&server, name, "AAAA") > 0).then_some(());
-        wait_for(logged).with_context(|| server.output())?;
+        eventually(logged).with_context(|| server.output())?;
         pause(Duration::from_millis(100));
         assert_eq!(
             logged_queries(&server, name, "AAAA"),

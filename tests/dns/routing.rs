@@ -2,17 +2,17 @@
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
+use crate::server::TestServer;
 
 /// Returns a server block for `key` that resolves only `name`, to 192.0.2.`last`.
 fn block_with_host(key: &str, name: &str, last: u8) -> String {
     format!(
-        "{key}:PORT {{\n hosts none {{\n 192.0.2.{last} {name}\n unknown_action nxdomain\n }}\n}}\n"
+        "{key}:@dns {{\n hosts none {{\n 192.0.2.{last} {name}\n unknown_action nxdomain\n }}\n}}\n"
     )
 }
 
@@ -25,7 +25,7 @@ fn the_closest_zone_answers() -> anyhow::Result<()> {
     ];
     // The order of the blocks must not matter.
     for order in [[0, 1, 2], [2, 1, 0], [1, 0, 2]] {
-        let server = DnsServer::start(&order.map(|index| blocks[index].clone()).concat())?;
+        let server = TestServer::start(&order.map(|index| blocks[index].clone()).concat())?;
         for client in server.both() {
             let response = client.query("WWW.b.example.org", RecordType::A)?;
             assert_eq!(addresses(&response), ips(&["192.0.2.3"]));
@@ -41,7 +41,7 @@ fn the_closest_zone_answers() -> anyhow::Result<()> {
 #[test]
 fn name_outside_all_zones_is_refused() -> anyhow::Result<()> {
     let server =
-        DnsServer::start("example.org:PORT {\n whoami\n}\nexample.net:PORT {\n whoami\n}\n")?;
+        TestServer::start("example.org:@dns {\n whoami\n}\nexample.net:@dns {\n whoami\n}\n")?;
     for client in server.both() {
         for (name, expected) in [
             ("www.example.org", ResponseCode::NoError),
@@ -60,7 +60,7 @@ fn name_outside_all_zones_is_refused() -> anyhow::Result<()> {
 
 #[test]
 fn a_block_without_a_handler_refuses() -> anyhow::Result<()> {
-    let server = DnsServer::start("example.org:PORT {\n}\n.:PORT {\n errors\n}\n")?;
+    let server = TestServer::start("example.org:@dns {\n}\n.:@dns {\n errors\n}\n")?;
     for client in server.both() {
         for name in ["www.example.org", "www.example.net"] {
             let response = client.query(name, RecordType::A)?;
@@ -72,7 +72,7 @@ fn a_block_without_a_handler_refuses() -> anyhow::Result<()> {
 
 #[test]
 fn a_zone_may_be_written_in_capitals() -> anyhow::Result<()> {
-    let server = DnsServer::start("EXAMPLE.ORG.:PORT {\n whoami\n}\n")?;
+    let server = TestServer::start("EXAMPLE.ORG.:@dns {\n whoami\n}\n")?;
     for name in ["www.example.org", "WWW.EXAMPLE.org"] {
         assert_eq!(
             rcode(&server.udp().query(name, RecordType::A)?),
@@ -84,8 +84,8 @@ fn a_zone_may_be_written_in_capitals() -> anyhow::Result<()> {
 
 #[test]
 fn unhandled_fallthrough_fails_and_is_logged() -> anyhow::Result<()> {
-    let server = DnsServer::start(
-        ".:PORT {\n errors\n hosts none {\n 192.0.2.1 a.test\n fallthrough\n }\n}\n",
+    let server = TestServer::start(
+        ".:@dns {\n errors\n hosts none {\n 192.0.2.1 a.test\n fallthrough\n }\n}\n",
     )?;
     for client in server.both() {
         assert_eq!(
@@ -94,7 +94,7 @@ fn unhandled_fallthrough_fails_and_is_logged() -> anyhow::Result<()> {
         );
     }
     let logged = || {
-        let lines = server.process().lines();
+        let lines = server.process.lines();
         let about = |line: &&String| line.contains("2 x.test. A: ");
         let lines: Vec<&String> = lines.iter().filter(about).collect();
         (lines.len() == 2
@@ -103,29 +103,29 @@ fn unhandled_fallthrough_fails_and_is_logged() -> anyhow::Result<()> {
                 .all(|line| line.contains("no next plugin found")))
         .then_some(())
     };
-    assert!(wait_for(logged).is_some(), "{}", server.output());
+    assert!(eventually(logged).is_some(), "{}", server.output());
     Ok(())
 }
 
 #[test]
 fn ds_goes_to_the_parent() -> anyhow::Result<()> {
     // The parent returns NXDOMAIN, the child returns NODATA, and the root refuses.
-    let server = DnsServer::start(
+    let server = TestServer::start(
         "\
-.:PORT {
+.:@dns {
 }
-example.org:PORT {
+example.org:@dns {
     hosts none {
         192.0.2.1 www.example.org
         unknown_action nxdomain
     }
 }
-sub.example.org:PORT {
+sub.example.org:@dns {
     hosts none {
         192.0.2.1 sub.example.org
     }
 }
-lone.example.net:PORT {
+lone.example.net:@dns {
     hosts none {
         192.0.2.1 lone.example.net
     }
@@ -177,7 +177,7 @@ fn cidr_key_expands_to_its_reverse_zones() -> anyhow::Result<()> {
             ],
         ),
     ] {
-        let server = DnsServer::start(&format!("{key}:PORT {{\n whoami\n}}\n"))?;
+        let server = TestServer::start(&format!("{key}:@dns {{\n whoami\n}}\n"))?;
         for client in server.both() {
             for (name, served) in names {
                 let response = client.query(name, RecordType::PTR)?;
@@ -200,8 +200,8 @@ fn cidr_key_expands_to_its_reverse_zones() -> anyhow::Result<()> {
 
 #[test]
 fn blocks_share_a_port_and_keys_share_a_block() -> anyhow::Result<()> {
-    let server = DnsServer::start(
-        "a.test:PORT b.test:PORT {\n whoami\n}\nc.test:PORT {\n hosts none {\n unknown_action \
+    let server = TestServer::start(
+        "a.test:@dns b.test:@dns {\n whoami\n}\nc.test:@dns {\n hosts none {\n unknown_action \
          refused\n }\n}\n",
     )?;
     for (name, expected) in [

@@ -12,12 +12,12 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::clock;
+use portolan_testkit::wait::eventually;
 
 use super::upstream::ScriptedUpstream;
-use crate::cli::fixture::ServerFixture;
 use crate::problems::await_cleared;
 use crate::problems::await_raised;
+use crate::server::TestServer;
 use crate::support::dig;
 use crate::support::needs;
 use crate::support::needs_root;
@@ -43,7 +43,7 @@ struct ResponseCounts {
 /// Runs a test against a server with these lines in its block.
 fn with_server(
     lines: &str,
-    test: impl FnOnce(&ServerFixture) -> anyhow::Result<()> + Send,
+    test: impl FnOnce(&TestServer) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
     if !needs_root() || !needs(&["ip", "dig"]) {
         return Ok(());
@@ -56,7 +56,7 @@ fn with_server(
     namespace.enter(|| {
         let upstream = ScriptedUpstream::answering(60)?;
         let large = (10..38).map(|it| format!("192.0.2.{it} large.example.org\n"));
-        test(&ServerFixture::start(&format!(
+        test(&TestServer::start(&format!(
             ".:@dns {{
     health 127.0.0.1:@health
     prometheus 127.0.0.1:@metrics
@@ -80,14 +80,14 @@ fn with_server(
 }
 
 /// Returns the loopback address of the server, in the address family of a client.
-fn server_for(site: &ServerFixture, client: &str) -> SocketAddr {
+fn server_for(site: &TestServer, client: &str) -> SocketAddr {
     match client.contains(':') {
         true => (Ipv6Addr::LOCALHOST, site.ports.dns).into(),
         false => site.ports.server(),
     }
 }
 
-fn dig_from(site: &ServerFixture, client: &str, arguments: &[&str]) -> anyhow::Result<String> {
+fn dig_from(site: &TestServer, client: &str, arguments: &[&str]) -> anyhow::Result<String> {
     dig(
         server_for(site, client),
         &[&["-b", client], arguments].concat(),
@@ -96,7 +96,7 @@ fn dig_from(site: &ServerFixture, client: &str, arguments: &[&str]) -> anyhow::R
 
 /// Sends `count` queries from an address, and counts the responses.
 fn flood(
-    site: &ServerFixture,
+    site: &TestServer,
     from: &str,
     count: usize,
     query: impl Fn(usize) -> Query,
@@ -113,19 +113,17 @@ fn flood(
             continue;
         }
         // Every query ends in a full response, or is counted as over the limit.
-        let deadline = clock() + Duration::from_secs(10);
-        loop {
+        eventually(|| {
             while let Ok(length) = socket.recv(&mut buffer) {
                 let response = Message::from_vec(&buffer[..length])?;
                 responses.insert(response.metadata.id, response);
             }
             let full = responses.values().filter(|it| !it.metadata.truncation);
             let (full, sent) = (u32::try_from(full.count())?, u32::try_from(number + 1)?);
-            if f64::from(full) + dropped()? - before >= f64::from(sent) {
-                break;
-            }
-            ensure!(clock() < deadline, "{full} of {sent} answered");
-        }
+            let accounted = f64::from(full) + dropped()? - before;
+            ensure!(accounted >= f64::from(sent), "{full} of {sent} answered");
+            Ok(())
+        })?;
     }
     let (truncated, full): (Vec<_>, Vec<_>) =
         responses.values().partition(|it| it.metadata.truncation);

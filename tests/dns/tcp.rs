@@ -14,13 +14,13 @@ use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use super::upstream::after;
+use crate::server::TestServer;
 
 /// Starts a server that answers `local.test` itself and forwards other names over UDP to an
 /// upstream that answers after `milliseconds`.
-fn start(milliseconds: u64) -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
+fn start(milliseconds: u64) -> anyhow::Result<(TestServer, ScriptedUpstream)> {
     let upstream = ScriptedUpstream::start(move |query| {
         after(
             milliseconds,
@@ -29,7 +29,7 @@ fn start(milliseconds: u64) -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
     })?;
     let corefile = format!(
         "\
-.:PORT {{
+.:@dns {{
     hosts hosts {{
         fallthrough
     }}
@@ -41,7 +41,7 @@ fn start(milliseconds: u64) -> anyhow::Result<(DnsServer, ScriptedUpstream)> {
         upstream.addr()
     );
     Ok((
-        DnsServer::with_hosts(&corefile, "192.0.2.1 local.test\n")?,
+        TestServer::with_hosts(&corefile, "192.0.2.1 local.test\n")?,
         upstream,
     ))
 }
@@ -64,7 +64,7 @@ fn read_id(stream: &mut TcpStream) -> anyhow::Result<u16> {
 }
 
 /// Opens a connection with a 5 s read timeout.
-fn connect(server: &DnsServer) -> anyhow::Result<TcpStream> {
+fn connect(server: &TestServer) -> anyhow::Result<TcpStream> {
     let stream = TcpStream::connect(server.addr())?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     stream.set_nodelay(true)?;

@@ -13,41 +13,49 @@ use portolan_testkit::process::allow_open_files;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::median_limit;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use super::upstream::after;
+use crate::server::TestServer;
 
 /// A Corefile with one hosts file and no upstream.
-const COREFILE: &str = ".:PORT {\n hosts hosts {\n unknown_action nxdomain\n }\n}\n";
+const COREFILE: &str = ".:@dns {\n hosts hosts {\n unknown_action nxdomain\n }\n}\n";
 
 const HOSTS: &str = "192.0.2.1 local.test\n";
 
 /// Waits up to 15 s for the server to close the connection, and returns the elapsed seconds.
-fn seconds_until_closed(stream: &mut TcpStream) -> anyhow::Result<f64> {
+fn time_until_closed(stream: &mut TcpStream) -> anyhow::Result<Duration> {
     let start = clock();
-    stream.set_read_timeout(Some(Duration::from_secs(15)))?;
+    stream.set_read_timeout(Some(TEST_TIMEOUT))?;
     let read = stream.read(&mut [0]);
     assert!(matches!(read, Ok(0)), "{read:?}");
-    Ok(start.elapsed().as_secs_f64())
+    Ok(start.elapsed())
 }
 
 #[test]
 fn timing_silent_connections_are_closed_after_ten_seconds() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
+    let start = clock();
     let mut fresh = TcpStream::connect(server.addr())?;
     let mut used = server.tcp().connect()?;
     used.pipeline(&[Query::new("local.test", RecordType::A)])?;
-    let seconds = seconds_until_closed(&mut fresh)?;
-    assert!((9.5..11.0).contains(&seconds), "{seconds}");
-    assert!(used.closes_within(Duration::from_secs(1))?);
+    time_until_closed(&mut fresh)?;
+    let (taken, limit) = (start.elapsed(), time_limit(Duration::from_secs(11)));
+    assert!(
+        (Duration::from_millis(9_500)..limit).contains(&taken),
+        "{taken:?}"
+    );
+    assert!(used.closes_within(time_limit(Duration::from_secs(1)))?);
     Ok(())
 }
 
 #[test]
 fn timing_half_a_message_is_waited_for_three_seconds() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(COREFILE, HOSTS)?;
+    let server = TestServer::with_hosts(COREFILE, HOSTS)?;
     let mut waiting = Vec::new();
     for part in [&b"\0"[..], b"\0\x20", b"\0\x20abcdef"] {
         let mut stream = TcpStream::connect(server.addr())?;
@@ -55,16 +63,23 @@ fn timing_half_a_message_is_waited_for_three_seconds() -> anyhow::Result<()> {
         waiting.push(stream);
     }
     // Trickling bytes does not extend the deadline.
-    let mut stream = TcpStream::connect(server.addr())?;
     let start = clock();
+    let mut stream = TcpStream::connect(server.addr())?;
     while stream.write_all(b"\x01").is_ok() {
-        assert!(start.elapsed() < Duration::from_secs(6), "still open");
+        assert!(
+            start.elapsed() < time_limit(Duration::from_secs(6)),
+            "still open"
+        );
         pause(Duration::from_millis(250));
     }
     assert!(start.elapsed() > Duration::from_millis(2_500));
     for mut stream in waiting {
-        let seconds = seconds_until_closed(&mut stream)?;
-        assert!(seconds < 1.0, "{seconds} more");
+        // The idle timeout would close the connection seven seconds later.
+        let taken = time_until_closed(&mut stream)?;
+        assert!(
+            taken < time_limit(Duration::from_secs(1)).min(Duration::from_secs(5)),
+            "{taken:?} more"
+        );
     }
     Ok(())
 }
@@ -76,10 +91,10 @@ fn timing_an_answer_that_takes_long_reaches_its_connection() -> anyhow::Result<(
         after(2_500, ReplyBuilder::to(query).a([192, 0, 2, 1], 60).send())
     })?;
     let corefile = format!(
-        ".:PORT {{\n forward . {} {{\n prefer_udp\n read_timeout 5s\n }}\n}}\n",
+        ".:@dns {{\n forward . {} {{\n prefer_udp\n read_timeout 5s\n }}\n}}\n",
         upstream.addr()
     );
-    let server = DnsServer::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     let mut connection = server.tcp().connect()?;
     let responses = connection.pipeline(&[Query::new("slow.test", RecordType::A)])?;
     assert_eq!(rcode(&responses[0]), ResponseCode::NoError);
@@ -92,10 +107,10 @@ fn timing_many_connections_of_one_client_do_not_slow_queries() -> anyhow::Result
     allow_open_files(1_500)?;
     let upstream = ScriptedUpstream::answering(0)?;
     let corefile = format!(
-        ".:PORT {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
+        ".:@dns {{\n hosts hosts {{\n fallthrough\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
-    let server = DnsServer::with_hosts(&corefile, HOSTS)?;
+    let server = TestServer::with_hosts(&corefile, HOSTS)?;
     let mut open = Vec::new();
     for number in 0..1200 {
         let mut stream = TcpStream::connect(server.addr())?;
@@ -124,9 +139,18 @@ fn timing_many_connections_of_one_client_do_not_slow_queries() -> anyhow::Result
         "1,200 connections: UDP {:?}, a new connection {:?}",
         over_udp[10], over_tcp[10]
     );
-    assert!(over_udp[10] < Duration::from_millis(10), "{over_udp:?}");
-    assert!(over_tcp[10] < Duration::from_millis(100), "{over_tcp:?}");
-    assert!(over_tcp[19] < Duration::from_secs(1), "{over_tcp:?}");
+    assert!(
+        over_udp[10] < median_limit(Duration::from_millis(10)),
+        "{over_udp:?}"
+    );
+    assert!(
+        over_tcp[10] < median_limit(Duration::from_millis(100)),
+        "{over_tcp:?}"
+    );
+    assert!(
+        over_tcp[19] < time_limit(Duration::from_secs(1)),
+        "{over_tcp:?}"
+    );
     // Pipelining on one more connection still works.
     let queries: Vec<Query> = (0..20)
         .map(|_| Query::new("local.test", RecordType::A))
@@ -141,7 +165,7 @@ fn timing_client_that_does_not_read_is_disconnected() -> anyhow::Result<()> {
     let hosts: String = (1..=100)
         .map(|last| format!("192.0.2.{last} many.test\n"))
         .collect();
-    let server = DnsServer::with_hosts(COREFILE, &(hosts + HOSTS))?;
+    let server = TestServer::with_hosts(COREFILE, &(hosts + HOSTS))?;
     let mut stream = TcpStream::connect(server.addr())?;
     stream.set_write_timeout(Some(Duration::from_millis(500)))?;
     let message = Query::new("many.test", RecordType::A).encode()?;
@@ -150,7 +174,10 @@ fn timing_client_that_does_not_read_is_disconnected() -> anyhow::Result<()> {
     let start = clock();
     // Write until the server closes the connection, retrying when the send buffer is full.
     loop {
-        assert!(start.elapsed() < Duration::from_secs(12), "still connected");
+        assert!(
+            start.elapsed() < time_limit(Duration::from_secs(12)),
+            "still connected"
+        );
         match stream.write(&burst) {
             Ok(_) => {}
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
@@ -159,8 +186,8 @@ fn timing_client_that_does_not_read_is_disconnected() -> anyhow::Result<()> {
         let begun = clock();
         let response = server.udp().query("local.test", RecordType::A)?;
         assert_eq!(rcode(&response), ResponseCode::NoError);
-        assert!(begun.elapsed() < Duration::from_millis(500));
+        assert!(begun.elapsed() < time_limit(Duration::from_millis(500)));
     }
-    assert!(server.process().resident_kib()? < 200_000);
+    assert!(server.process.resident_kib()? < 200_000);
     Ok(())
 }

@@ -11,19 +11,23 @@ use portolan_testkit::client::Query;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::eventually_within;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::soa;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// Joyride's default Corefile with other ports and paths. `docker-cluster` has no fallthrough, and
 /// its socket does not exist. `health` and `prometheus` are omitted; `docker::image` tests the
 /// complete file.
 const JOYRIDE: &str = "\
-.:PORT {
+.:@dns {
     hosts hosts {
         fallthrough
     }
@@ -45,10 +49,7 @@ const JOYRIDE: &str = "\
 ";
 
 /// The deadline for serving a change on an idle machine.
-const STRICT_DEADLINE: Duration = Duration::from_secs(1);
-
-/// The deadline for serving a change while other tests are running.
-const RELAXED_DEADLINE: Duration = Duration::from_secs(10);
+const UPDATE_DEADLINE: Duration = Duration::from_secs(1);
 
 /// The time to wait before concluding that a query was dropped.
 const SILENCE: Duration = Duration::from_millis(300);
@@ -113,7 +114,7 @@ tcp:
             "{label}"
         );
     }
-    let lines = fixture.server.process().lines();
+    let lines = fixture.server.process.lines();
     let warnings = lines.iter().filter(|line| line.contains("HostRegexp"));
     ensure!(warnings.count() == 1, "{}", fixture.server.output());
     Ok(())
@@ -126,16 +127,16 @@ fn a_rewrite_is_served_within_a_second_timing() -> anyhow::Result<()> {
     fixture.serves_soon("first")?;
     // Change the file in place, then by rename, then add a new file.
     fs::write(fixture.file("a.yml"), rule("second"))?;
-    fixture.serves_within(STRICT_DEADLINE, "second")?;
+    fixture.serves_within(time_limit(UPDATE_DEADLINE), "second")?;
     ensure!(fixture.is_silent("first.example.org")?, "it is gone");
     fs::write(fixture.file(".new"), rule("third"))?;
     fs::rename(fixture.file(".new"), fixture.file("a.yml"))?;
-    fixture.serves_within(STRICT_DEADLINE, "third")?;
+    fixture.serves_within(time_limit(UPDATE_DEADLINE), "third")?;
     fs::write(
         fixture.file("b.toml"),
         "[tcp.routers.r]\nrule = 'HostSNI(`fourth.example.org`)'\n",
     )?;
-    fixture.serves_within(STRICT_DEADLINE, "fourth")
+    fixture.serves_within(time_limit(UPDATE_DEADLINE), "fourth")
 }
 
 #[test]
@@ -151,14 +152,13 @@ fn a_file_that_is_broken_or_half_written_keeps_its_names() -> anyhow::Result<()>
     for text in [half, "http:\n\trouters:\n", "http: {{ range .X }}\n"] {
         fs::write(fixture.file("a.yml"), text)?;
         let start = clock();
-        while start.elapsed() < STRICT_DEADLINE + STRICT_DEADLINE {
+        while start.elapsed() < 2 * UPDATE_DEADLINE {
             fixture.serves("kept")?;
             pause(Duration::from_millis(50));
         }
         let is_warning = |line: &String| line.contains("a.yml") && line.contains("cannot be read");
-        let lines = fixture.server.process().lines();
         ensure!(
-            lines.iter().any(is_warning),
+            eventually(|| fixture.server.process.lines().iter().any(is_warning)),
             "{text}: {}",
             fixture.server.output()
         );
@@ -172,11 +172,7 @@ fn a_file_that_is_broken_or_half_written_keeps_its_names() -> anyhow::Result<()>
 #[test]
 fn links_are_followed_when_a_config_map_is_swapped() -> anyhow::Result<()> {
     let fixture = TraefikFixture::start(joyride)?;
-    let directory = fixture
-        .server
-        .process()
-        .directory()
-        .join("external-enabled");
+    let directory = fixture.server.process.directory().join("external-enabled");
     for (version, label) in [("..v1", "first"), ("..v2", "second")] {
         fs::create_dir_all(directory.join(version))?;
         fs::write(directory.join(version).join("a.yml"), rule(label))?;
@@ -196,15 +192,9 @@ fn a_directory_that_appears_late_is_served() -> anyhow::Result<()> {
     let fixture = TraefikFixture::start(|| portolan().env("HOSTIP", HOST_IP))?;
     fixture
         .server
-        .process()
+        .process
         .wait_for_line("directory does not exist yet: external-enabled")?;
-    fs::create_dir(
-        fixture
-            .server
-            .process()
-            .directory()
-            .join("external-enabled"),
-    )?;
+    fs::create_dir(fixture.server.process.directory().join("external-enabled"))?;
     fs::write(fixture.file("a.yml"), rule("late"))?;
     fixture.serves_soon("late")
 }
@@ -236,14 +226,14 @@ http:
             "{label}"
         );
     }
-    let warnings = fixture.server.process().lines();
+    let warnings = fixture.server.process.lines();
     let warnings = warnings.iter().filter(|line| line.contains("NONE"));
     ensure!(
         warnings.clone().all(|line| line.contains("missing")),
         "the router is not named"
     );
     ensure!(warnings.count() == 1, "{}", fixture.server.output());
-    let env = fixture.server.process().directory().join("env");
+    let env = fixture.server.process.directory().join("env");
     fs::write(env, "DOMAIN=example.org\nNONE=example.org\n")?;
     fixture.serves_soon("missing")?;
     fixture.serves("either")
@@ -254,13 +244,13 @@ fn unknown_names_are_forwarded_only_with_fallthrough() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::answering(60)?;
     for (fallthrough, expected) in [("fallthrough", true), ("", false)] {
         let corefile = format!(
-            ".:PORT {{\n traefik-externals {{\n directory external-enabled\n host_ip {HOST_IP} \
+            ".:@dns {{\n traefik-externals {{\n directory external-enabled\n host_ip {HOST_IP} \
              2001:db8::10\n ttl 7\n {fallthrough}\n }}\n forward . {}\n}}\n",
             upstream.addr()
         );
         let launch = || portolan().file("external-enabled/a.yml", &rule("nas"));
         let fixture = TraefikFixture {
-            server: DnsServer::launch(launch, &corefile)?,
+            server: TestServer::launch(launch(), &corefile)?,
         };
         fixture.serves_soon("nas")?;
         for (qtype, address) in [(RecordType::A, HOST_IP), (RecordType::AAAA, "2001:db8::10")] {
@@ -287,43 +277,47 @@ fn environment_variable_disables_the_source() -> anyhow::Result<()> {
 
 /// A server that reads Traefik files, by default with Joyride's Corefile.
 struct TraefikFixture {
-    server: DnsServer,
+    server: TestServer,
 }
 
 impl TraefikFixture {
     fn start(launch: impl Fn() -> ProcessBuilder) -> anyhow::Result<Self> {
         Ok(Self {
-            server: DnsServer::launch(launch, JOYRIDE)?,
+            server: TestServer::launch(launch(), JOYRIDE)?,
         })
     }
 
     /// Returns the path of a file in the watched directory.
     fn file(&self, name: &str) -> PathBuf {
-        let directory = self.server.process().directory();
+        let directory = self.server.process.directory();
         directory.join("external-enabled").join(name)
     }
 
     /// Checks that `label.example.org` is served now.
     fn serves(&self, label: &str) -> anyhow::Result<()> {
         let name = format!("{label}.example.org");
-        let served = self.resolves(&name, RELAXED_DEADLINE)?;
+        let served = self.resolves(&name, TEST_TIMEOUT)?;
         ensure!(served, "{name}:\n{}", self.server.output());
         Ok(())
     }
 
-    /// Waits until `label.example.org` is served, failing after `RELAXED_DEADLINE`.
+    /// Waits until `label.example.org` is served, failing after `TEST_TIMEOUT`.
     fn serves_soon(&self, label: &str) -> anyhow::Result<()> {
-        self.serves_within(RELAXED_DEADLINE, label)
+        self.serves_within(TEST_TIMEOUT, label)
     }
 
     /// Waits until `label.example.org` is served, failing after `time`.
     fn serves_within(&self, time: Duration, label: &str) -> anyhow::Result<()> {
         let name = format!("{label}.example.org");
-        let start = clock();
-        while !self.resolves(&name, Duration::from_millis(50))? {
-            let output = self.server.output();
-            ensure!(start.elapsed() < time, "{name} comes late:\n{output}");
-        }
+        let is_served = || {
+            self.resolves(&name, Duration::from_millis(50))
+                .unwrap_or(false)
+        };
+        ensure!(
+            eventually_within(time, is_served),
+            "{name} comes late:\n{}",
+            self.server.output()
+        );
         Ok(())
     }
 

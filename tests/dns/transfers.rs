@@ -23,14 +23,15 @@ use peer::free_address;
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::rcode;
-use super::server::DnsServer;
 use crate::observe::http::get;
+use crate::server::TestServer;
 use crate::support::dig;
 use crate::support::needs;
 use crate::support::portolan;
@@ -46,19 +47,19 @@ const ZONE: &str = "@ MX 10 mail\nmail A 192.0.2.25\n*.dev CNAME mail\n_sip._tcp
 
 /// Starts a server for `example.org` with `records` in its zone and `lines` in its block. Returns
 /// the server and its metrics port.
-fn serve(records: &str, lines: &str) -> anyhow::Result<(DnsServer, u16)> {
+fn serve(records: &str, lines: &str) -> anyhow::Result<(TestServer, u16)> {
     let metrics = free_port();
     let corefile = format!(
-        "example.org:PORT {{\n file db\n errors\n prometheus 127.0.0.1:{metrics}\n {lines}\n}}\n"
+        "example.org:@dns {{\n file db\n errors\n prometheus 127.0.0.1:{metrics}\n {lines}\n}}\n"
     );
     let db = format!("{ZONE_HEADER}{records}");
-    let server = DnsServer::launch(|| portolan().file("db", &db), &corefile)?;
+    let server = TestServer::launch(portolan().file("db", &db), &corefile)?;
     Ok((server, metrics))
 }
 
 /// Atomically replaces the records in the server's zone file.
-fn replace(server: &DnsServer, records: &str) -> anyhow::Result<()> {
-    let directory = server.process().directory();
+fn replace(server: &TestServer, records: &str) -> anyhow::Result<()> {
+    let directory = server.process.directory();
     fs::write(directory.join(".aside"), format!("{ZONE_HEADER}{records}"))?;
     Ok(fs::rename(directory.join(".aside"), directory.join("db"))?)
 }
@@ -90,10 +91,13 @@ fn timing_secondaries_follow_each_change() -> anyhow::Result<()> {
                 let name = format!("new{round}.example.org");
                 let found = || dig(secondary.addr(), &[&name, "+short"]).ok();
                 let wanted = format!("192.0.2.{round}\n");
-                wait_for(|| found().filter(|found| *found == wanted))
+                eventually(|| found().filter(|found| *found == wanted))
                     .with_context(|| format!("{kind:?} lacks {name}: {}", secondary.output()))?;
                 let time = begin.elapsed();
-                ensure!(time < Duration::from_secs(7), "{kind:?} {time:?}");
+                ensure!(
+                    time < time_limit(Duration::from_secs(7)),
+                    "{kind:?} {time:?}"
+                );
                 secondary.await_copy(server.addr())?;
                 let count = changes()?;
                 ensure!(
@@ -124,10 +128,10 @@ fn secondary_added_by_a_reload_is_notified() -> anyhow::Result<()> {
     };
     let (server, _) = serve(ZONE, &format!("transfer {{\n{}}}", to(&first)?))?;
     is_notified(&first).context("no NOTIFY at the start")?;
-    let file = server.process().directory().join("Corefile");
+    let file = server.process.directory().join("Corefile");
     let corefile = fs::read_to_string(&file)?;
     fs::write(&file, corefile.replace(&to(&first)?, &to(&second)?))?;
-    server.process().signal(Signal::SIGUSR1)?;
+    server.process.signal(Signal::SIGUSR1)?;
     is_notified(&second).with_context(|| server.output())?;
     Ok(())
 }
@@ -163,7 +167,7 @@ fn tsig_requests_are_verified_and_responses_signed() -> anyhow::Result<()> {
     let right = format!("hmac-sha256:xfr:{SECRET}");
     // The first transfer waits until the server has queried the secondary's serial.
     let whole = || ask(&["dig"], &right).ok();
-    wait_for(|| whole().filter(|text| text.contains("XFR size"))).context("no transfer")?;
+    eventually(|| whole().filter(|text| text.contains("XFR size"))).context("no transfer")?;
     let other_secret = format!("hmac-sha256:xfr:{}", SECRET.replace('6', "7"));
     let other_name = format!("hmac-sha256:xfs:{SECRET}");
     for (program, key, expected) in [
@@ -199,7 +203,7 @@ fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
     let ask = |arguments: &[&str]| dig(server.addr(), arguments);
     // The first transfer waits until the server has queried the secondary's serial.
     let whole = || ask(&["-b", "127.0.0.7", "example.org", "axfr"]).ok();
-    wait_for(|| whole().filter(|text| text.contains("192.0.2.25"))).context("no transfer")?;
+    eventually(|| whole().filter(|text| text.contains("192.0.2.25"))).context("no transfer")?;
     for arguments in [
         &["example.org", "axfr"][..],
         &["example.org", "ixfr=0"],
@@ -237,12 +241,12 @@ fn unauthorized_clients_cannot_transfer_a_zone() -> anyhow::Result<()> {
 
 /// Requests an AXFR and counts its records until at least `most` have arrived. Fails if the
 /// transfer ends early.
-fn count_records(server: &DnsServer, most: usize) -> anyhow::Result<usize> {
+fn count_records(server: &TestServer, most: usize) -> anyhow::Result<usize> {
     let mut connection = server.tcp().timeout(Duration::from_secs(60)).connect()?;
     connection.send(&Query::new("example.org", RecordType::AXFR).encode()?)?;
     let mut count = 0;
     while count < most {
-        let message = connection.receive()?.context("the file is truncated")?;
+        let message = connection.receive()?.context("the connection was closed")?;
         let answers = message.get(6..8).context("a header")?;
         ensure!(answers != [0, 0], "a message without records");
         count += usize::from(u16::from_be_bytes(answers.try_into()?));

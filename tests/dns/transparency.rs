@@ -11,8 +11,8 @@ use portolan_testkit::client::Query;
 use super::answer::rcode;
 use super::answer::types;
 use super::knot::Knot;
-use super::server::DnsServer;
 use super::unbound::Unbound;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// Existing and nonexistent names and types in Knot's zones.
@@ -80,7 +80,7 @@ fn a_response_passes_unchanged() -> anyhow::Result<()> {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", knot.addr()))?;
+    let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
     let direct = [DnsClient::udp(knot.addr()), DnsClient::tcp(knot.addr())];
     for (client, direct) in server.both().into_iter().zip(direct) {
         for (name, qtype) in QUESTIONS {
@@ -110,8 +110,8 @@ fn a_record_without_data_passes() -> anyhow::Result<()> {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . {}\n cache\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . {}\n cache\n}}\n",
         knot.addr()
     ))?;
     let query = Query::new("empty.ilude.com", RecordType::Unknown(65281)).encode()?;
@@ -134,10 +134,10 @@ fn a_response_passes_unchanged_through_the_cache() -> anyhow::Result<()> {
     }
     let knot = Knot::start()?;
     let corefile = format!(
-        ".:PORT {{\n forward . {}\n cache {{\n keepttl\n }}\n}}\n",
+        ".:@dns {{\n forward . {}\n cache {{\n keepttl\n }}\n}}\n",
         knot.addr()
     );
-    let server = DnsServer::start(&corefile)?;
+    let server = TestServer::start(&corefile)?;
     let direct = DnsClient::tcp(knot.addr());
     // The cache stores one TTL per message, so ignore TTLs in the comparison.
     let without_ttls = |mut message: Message| {
@@ -174,8 +174,8 @@ fn a_long_answer_comes_over_tcp_after_tc() -> anyhow::Result<()> {
     }
     let knot = Knot::start()?;
     for cache in ["", "cache"] {
-        let server = DnsServer::start(&format!(
-            ".:PORT {{\n forward . {}\n {cache}\n}}\n",
+        let server = TestServer::start(&format!(
+            ".:@dns {{\n forward . {}\n {cache}\n}}\n",
             knot.addr()
         ))?;
         for _ in 0..2 {
@@ -201,8 +201,8 @@ fn signatures_are_relayed_only_with_the_do_bit() -> anyhow::Result<()> {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . {}\n cache\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . {}\n cache\n}}\n",
         knot.addr()
     ))?;
     let query = Query::new("www.signed.test", RecordType::A);
@@ -228,7 +228,7 @@ fn the_chaos_class_reaches_the_upstream() -> anyhow::Result<()> {
         return Ok(());
     }
     let knot = Knot::start()?;
-    let server = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", knot.addr()))?;
+    let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", knot.addr()))?;
     for client in server.both() {
         let query = Query::new("version.bind", RecordType::TXT).class(DNSClass::CH);
         let response = client.send_query(&query)?;
@@ -253,8 +253,8 @@ fn ad_bit_of_a_validating_upstream_is_relayed() -> anyhow::Result<()> {
     let knot = Knot::start()?;
     let unbound = Unbound::validating(knot.addr(), &[knot.key("signed.test")?])?;
     unbound.await_secure("www.signed.test")?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . {}\n cache\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . {}\n cache\n}}\n",
         unbound.addr()
     ))?;
     // Twice, so that the cache answers as well.

@@ -12,8 +12,8 @@ use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::addresses;
 use super::answer::ips;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// Returns a hosts file with 100 IPv4 and 100 IPv6 addresses for one name.
 fn hosts() -> String {
@@ -25,14 +25,14 @@ fn hosts() -> String {
 }
 
 /// Sends a UDP query and returns the response's size in bytes and the parsed response.
-fn exchange(server: &DnsServer, query: &Query) -> anyhow::Result<(usize, Message)> {
+fn exchange(server: &TestServer, query: &Query) -> anyhow::Result<(usize, Message)> {
     let octets = server.udp().exchange(&query.encode()?)?.unwrap_or_default();
     Ok((octets.len(), Message::from_vec(&octets)?))
 }
 
 #[test]
 fn a_datagram_holds_whole_records_up_to_its_limit() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(".:PORT {\n hosts hosts\n}\n", &hosts())?;
+    let server = TestServer::with_hosts(".:@dns {\n hosts hosts\n}\n", &hosts())?;
     for (qtype, record) in [(RecordType::A, 16), (RecordType::AAAA, 28)] {
         let plain = Query::new("many.test", qtype);
         for (query, limit, opt) in [
@@ -60,7 +60,7 @@ fn a_datagram_holds_whole_records_up_to_its_limit() -> anyhow::Result<()> {
 
 #[test]
 fn truncated_answers_rotate_through_all_addresses() -> anyhow::Result<()> {
-    let server = DnsServer::with_hosts(".:PORT {\n hosts hosts\n}\n", &hosts())?;
+    let server = TestServer::with_hosts(".:@dns {\n hosts hosts\n}\n", &hosts())?;
     let mut seen = BTreeSet::new();
     for _ in 0..100 {
         seen.extend(addresses(&server.udp().query("many.test", RecordType::A)?));
@@ -79,8 +79,8 @@ fn forwarded_answer_is_truncated_to_each_clients_limit() -> anyhow::Result<()> {
         reply.send()
     })?;
     for cache in ["", "cache"] {
-        let corefile = format!(".:PORT {{\n forward . {}\n {cache}\n}}\n", upstream.addr());
-        let server = DnsServer::start(&corefile)?;
+        let corefile = format!(".:@dns {{\n forward . {}\n {cache}\n}}\n", upstream.addr());
+        let server = TestServer::start(&corefile)?;
         // Twice: from the upstream, from the cache.
         for _ in 0..2 {
             for (query, limit, fitting) in [
@@ -118,8 +118,8 @@ fn cname_chain_is_compressed_to_fit_a_datagram() -> anyhow::Result<()> {
         let reply = reply.answer_of(&names[5], Rtype::A, 60, &[192, 0, 2, 9]);
         reply.send()
     })?;
-    let server = DnsServer::start(&format!(
-        ".:PORT {{\n forward . {}\n cache\n}}\n",
+    let server = TestServer::start(&format!(
+        ".:@dns {{\n forward . {}\n cache\n}}\n",
         upstream.addr()
     ))?;
     for _ in 0..2 {
@@ -145,7 +145,7 @@ fn additional_records_are_dropped_first_without_tc() -> anyhow::Result<()> {
         });
         reply.send()
     })?;
-    let server = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", upstream.addr()))?;
+    let server = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", upstream.addr()))?;
     let (length, response) = exchange(&server, &Query::new("x.test", RecordType::A))?;
     assert!(
         length <= 512 && !response.metadata.truncation,

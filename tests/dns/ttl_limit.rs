@@ -7,14 +7,13 @@ use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
 
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
-use crate::cli::fixture::ServerFixture;
 use crate::console::fixture::EngineFixture;
 use crate::console::fixture::member;
+use crate::server::TestServer;
 
 const PROPERTIES: &str = "negative_ttl 20\nfallthrough";
 
@@ -38,9 +37,9 @@ fn ttl(client: &DnsClient, name: &str, rtype: RecordType) -> anyhow::Result<u32>
 }
 
 /// Waits until the TTLs are no longer those of a server that is starting.
-fn await_started(site: &ServerFixture) -> anyhow::Result<()> {
+fn await_started(site: &TestServer) -> anyhow::Result<()> {
     let is_long = || ttl(&site.ports.client(), "public.example.net", RecordType::A).ok();
-    wait_for(|| is_long().filter(|ttl| *ttl > 100)).context("TTLs stay short")?;
+    eventually(|| is_long().filter(|ttl| *ttl > 100)).context("TTLs stay short")?;
     Ok(())
 }
 
@@ -109,7 +108,7 @@ fn the_siblings_of_hosts_names_are_limited_only_where_containers_can_appear() ->
         ttl(&site.ports.client(), "new.example.org", RecordType::A)?,
         20
     );
-    let server = DnsServer::start(&format!(".:PORT {{\n{directives}\n}}"))?;
+    let server = TestServer::start(&format!(".:@dns {{\n{directives}\n}}"))?;
     assert_eq!(ttl(&server.udp(), "new.example.org", RecordType::A)?, 1_800);
     Ok(())
 }

@@ -12,8 +12,8 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::PemIdentity;
+use portolan_testkit::wait::eventually;
 
 /// A running Unbound resolver.
 #[derive(Debug)]
@@ -119,7 +119,7 @@ impl Unbound {
             let response = client.send_query(&query).ok()?;
             response.metadata.authentic_data.then_some(())
         };
-        wait_for(secure).with_context(|| self.process.lines().join("\n"))
+        eventually(secure).with_context(|| self.process.lines().join("\n"))
     }
 
     /// Starts the process and waits until it is serving.
@@ -195,7 +195,7 @@ fn configuration(port: u16, behind: SocketAddr, modules: &str, further: &str) ->
 /// `authority`.
 pub(super) fn corefile(upstreams: &str, authority: &Path) -> String {
     format!(
-        ".:PORT {{\n forward . {upstreams} {{\n  tls {}\n }}\n errors\n}}\n",
+        ".:@dns {{\n forward . {upstreams} {{\n  tls {}\n }}\n errors\n}}\n",
         authority.display()
     )
 }

@@ -9,8 +9,8 @@ use portolan_testkit::client::Query;
 
 use super::answer::rcode;
 use super::answer::soa;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 const DOCKER: &str = "docker-cluster";
 
@@ -29,9 +29,9 @@ const DIRECTIVES: [(&str, &str); 2] = [
 ];
 
 /// Starts a server with one directive, substituting `property` for its placeholder.
-fn server(directive: &str, property: &str) -> anyhow::Result<DnsServer> {
+fn server(directive: &str, property: &str) -> anyhow::Result<TestServer> {
     let directive = directive.replace("PROPERTY", property);
-    DnsServer::with_hosts(&format!(".:PORT {{\n {directive}\n}}\n"), "")
+    TestServer::with_hosts(&format!(".:@dns {{\n {directive}\n}}\n"), "")
 }
 
 /// Returns whether a query for `name` gets no response within 300 ms.
@@ -123,8 +123,8 @@ fn a_name_above_a_known_one_exists() -> anyhow::Result<()> {
 
 #[test]
 fn the_soa_belongs_to_the_zone_of_the_block() -> anyhow::Result<()> {
-    let server = DnsServer::start(
-        "example.org:PORT {\n hosts none {\n 192.0.2.1 a.example.org\n unknown_action \
+    let server = TestServer::start(
+        "example.org:@dns {\n hosts none {\n 192.0.2.1 a.example.org\n unknown_action \
          nxdomain\n }\n}\n",
     )?;
     for name in ["x.example.org", "a.example.org"] {
@@ -139,7 +139,7 @@ fn a_directive_that_ends_the_chain_does_not_hide_the_names_of_another() -> anyho
     let upstream = ScriptedUpstream::answering(60)?;
     let corefile = format!(
         "\
-.:PORT {{
+.:@dns {{
     hosts hosts {{
         unknown_action nxdomain
     }}
@@ -153,7 +153,7 @@ fn a_directive_that_ends_the_chain_does_not_hide_the_names_of_another() -> anyho
 ",
         upstream.addr()
     );
-    let server = DnsServer::with_hosts(&corefile, "192.0.2.1 a.test\n")?;
+    let server = TestServer::with_hosts(&corefile, "192.0.2.1 a.test\n")?;
     let response = server.udp().query("x.test", RecordType::A)?;
     assert_eq!(rcode(&response), ResponseCode::NXDomain);
     assert_eq!(upstream.count(), 0);

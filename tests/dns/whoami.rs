@@ -9,7 +9,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 
 use super::answer::rcode;
-use super::server::DnsServer;
+use crate::server::TestServer;
 
 /// Extracts the client address, the SRV owner and the SRV port from the additional section.
 fn client_of(message: &Message) -> Option<(IpAddr, String, u16)> {
@@ -30,7 +30,7 @@ fn client_of(message: &Message) -> Option<(IpAddr, String, u16)> {
 
 #[test]
 fn whoami_reports_address_port_and_transport() -> anyhow::Result<()> {
-    let server = DnsServer::start(".:PORT {\n whoami\n}\n")?;
+    let server = TestServer::start(".:@dns {\n whoami\n}\n")?;
     let v6 = server.at("::1")?;
     for (client, ip, service) in [
         (server.udp(), "127.0.0.1", "_udp."),

@@ -11,19 +11,20 @@ use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::netns::PacketCapture;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::PemIdentity;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::NETWORK_ERROR;
 use super::answer::ede;
 use super::answer::rcode;
 use super::encrypted::NAME;
 use super::encrypted::TestCa;
-use super::server::DnsServer;
 use super::unbound::Unbound;
 use super::unbound::corefile;
 use super::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -34,7 +35,7 @@ const SECRET: &str = "betelgeuse";
 /// between client and server.
 fn upstream_packets(
     capture: &PacketCapture,
-    server: &DnsServer,
+    server: &TestServer,
     code: ResponseCode,
 ) -> anyhow::Result<Vec<CapturedPacket>> {
     let (before, port) = (capture.packets().len(), server.addr().port());
@@ -46,7 +47,7 @@ fn upstream_packets(
         if code == ResponseCode::ServFail {
             assert_eq!(ede(&response), Some(NETWORK_ERROR));
         }
-        assert!(start.elapsed() < Duration::from_secs(3));
+        assert!(start.elapsed() < time_limit(Duration::from_secs(3)));
     }
     // Also capture health probes, which start at once and repeat every 500 ms.
     pause(Duration::from_millis(700));
@@ -90,7 +91,7 @@ fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result
             let unbound = Unbound::start(&identity, behind.addr())?;
             let ports = unbound.ports();
             for upstream in [ports.tls_upstream(NAME), ports.https_upstream(NAME)] {
-                let server = DnsServer::start(&corefile(&upstream, &trust.path()))?;
+                let server = TestServer::start(&corefile(&upstream, &trust.path()))?;
                 let packets = upstream_packets(&capture, &server, ResponseCode::ServFail)?;
                 let port: u16 = upstream.rsplit(':').next().unwrap_or_default().parse()?;
                 assert!(
@@ -113,7 +114,7 @@ fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result
             &trust.identity(NAME, CertificateValidity::Current)?,
             behind.addr(),
         )?;
-        let server = DnsServer::start(&unbound.ports().over_tls(NAME, &trust.path()))?;
+        let server = TestServer::start(&unbound.ports().over_tls(NAME, &trust.path()))?;
         let packets = upstream_packets(&capture, &server, ResponseCode::NoError)?;
         let clear = |packet: &CapturedPacket| packet.contains(SECRET.as_bytes());
         let back = behind.addr().port();
@@ -123,8 +124,8 @@ fn query_names_do_not_leak_when_certificate_validation_fails() -> anyhow::Result
                 .filter(|p| clear(p))
                 .all(|p| p.to == back || p.from == back)
         );
-        let plain = DnsServer::start(&format!(".:PORT {{\n forward . {}\n}}\n", behind.addr()))?;
-        let seen = wait_for(|| {
+        let plain = TestServer::start(&format!(".:@dns {{\n forward . {}\n}}\n", behind.addr()))?;
+        let seen = eventually(|| {
             let packets = upstream_packets(&capture, &plain, ResponseCode::NoError).ok()?;
             packets.iter().any(clear).then_some(())
         });

@@ -23,15 +23,16 @@ use portolan_testkit::exposition::sum;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::answer::addresses;
 use super::answer::ips;
 use super::answer::rcode;
-use super::server::DnsServer;
 use super::upstream::ScriptedUpstream;
 use crate::observe::http::get;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// The SOA, NS and glue records that start each zone file.
@@ -54,24 +55,24 @@ fn upstream() -> anyhow::Result<ScriptedUpstream> {
 }
 
 /// Starts a server with a zone file named `db`.
-fn serve(db: &str, corefile: &str) -> anyhow::Result<DnsServer> {
+fn serve(db: &str, corefile: &str) -> anyhow::Result<TestServer> {
     let db = format!("{ZONE_HEADER}{db}");
-    DnsServer::launch(|| portolan().file("db", &db), corefile)
+    TestServer::launch(portolan().file("db", &db), corefile)
 }
 
 /// Replaces a zone file of the server by renaming, as an editor does.
-fn replace(server: &DnsServer, name: &str, text: &str) -> anyhow::Result<()> {
-    let directory = server.process().directory();
+fn replace(server: &TestServer, name: &str, text: &str) -> anyhow::Result<()> {
+    let directory = server.process.directory();
     let aside = directory.join(".aside");
     fs::write(&aside, format!("{ZONE_HEADER}{text}"))?;
     Ok(fs::rename(aside, directory.join(name))?)
 }
 
 /// Waits until `name` resolves to `expected`.
-fn await_addresses(server: &DnsServer, name: &str, expected: &[&str]) -> anyhow::Result<()> {
+fn await_addresses(server: &TestServer, name: &str, expected: &[&str]) -> anyhow::Result<()> {
     let found = || server.udp().query(name, RecordType::A).ok();
     let found = || found().filter(|response| addresses(response) == ips(expected));
-    wait_for(found).with_context(|| format!("{name}: {}", server.output()))?;
+    eventually(found).with_context(|| format!("{name}: {}", server.output()))?;
     Ok(())
 }
 
@@ -101,7 +102,7 @@ fn zone_without_secondaries_starts_with_the_serial_of_its_file() -> anyhow::Resu
     let hosts = "hosts {\n 192.0.2.9 nas.example.org\n }";
     let _server = serve(
         "",
-        &format!("example.org:PORT {{\n file db\n {hosts}\n prometheus 127.0.0.1:{metrics}\n}}"),
+        &format!("example.org:@dns {{\n file db\n {hosts}\n prometheus 127.0.0.1:{metrics}\n}}"),
     )?;
     let serial = || {
         sum(
@@ -112,7 +113,7 @@ fn zone_without_secondaries_starts_with_the_serial_of_its_file() -> anyhow::Resu
         .ok()
     };
     assert_eq!(
-        wait_for(|| serial().filter(|serial| *serial > 0.0)),
+        eventually(|| serial().filter(|serial| *serial > 0.0)),
         Some(1.0)
     );
     Ok(())
@@ -120,16 +121,13 @@ fn zone_without_secondaries_starts_with_the_serial_of_its_file() -> anyhow::Resu
 
 #[test]
 fn each_view_has_the_serial_of_its_own_file() -> anyhow::Result<()> {
-    let corefile = "lan.test:PORT {\n view udp {\n expr proto() == 'udp'\n }\n file db\n}\n\
-                    lan.test:PORT {\n file other\n}\n";
+    let corefile = "lan.test:@dns {\n view udp {\n expr proto() == 'udp'\n }\n file db\n}\n\
+                    lan.test:@dns {\n file other\n}\n";
     let (db, other) = (
         format!("{ZONE_HEADER}{ZONE}"),
         format!("{ZONE_HEADER}www A 192.0.2.9\n"),
     );
-    let server = DnsServer::launch(
-        || portolan().file("db", &db).file("other", &other),
-        corefile,
-    )?;
+    let server = TestServer::launch(portolan().file("db", &db).file("other", &other), corefile)?;
     for client in server.both() {
         let soa = client.query("lan.test", RecordType::SOA)?;
         ensure!(soa.to_string().contains(" 1 3600 600 "), "{soa}");
@@ -141,8 +139,8 @@ fn each_view_has_the_serial_of_its_own_file() -> anyhow::Result<()> {
 fn zone_answers_and_follows_aliases_into_other_blocks() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let corefile = format!(
-        "lan.test:PORT {{\n file db\n}}\nlab.test:PORT {{\n file db\n forward . {addr}\n}}\n\
-         .:PORT {{\n forward . {addr}\n cache\n}}\n",
+        "lan.test:@dns {{\n file db\n}}\nlab.test:@dns {{\n file db\n forward . {addr}\n}}\n\
+         .:@dns {{\n forward . {addr}\n cache\n}}\n",
         addr = upstream.addr()
     );
     let server = serve(ZONE, &corefile)?;
@@ -172,7 +170,7 @@ fn zone_answers_and_follows_aliases_into_other_blocks() -> anyhow::Result<()> {
 #[test]
 fn timing_a_changed_record_is_answered_with_a_higher_serial_within_a_second() -> anyhow::Result<()>
 {
-    let server = serve("www A 192.0.2.1\n", "lan.test:PORT {\n file db\n}\n")?;
+    let server = serve("www A 192.0.2.1\n", "lan.test:@dns {\n file db\n}\n")?;
     let serial = || {
         let response = server.udp().query("lan.test", RecordType::SOA).ok()?;
         match &response.answers.first()?.data {
@@ -180,16 +178,16 @@ fn timing_a_changed_record_is_answered_with_a_higher_serial_within_a_second() ->
             _ => None,
         }
     };
-    let before = wait_for(serial).context("no SOA")?;
+    let before = eventually(serial).context("no SOA")?;
     // A zone gets at most one version per second, and the first was just created.
     pause(Duration::from_secs(1));
     let changed = clock();
     // The serial in the file does not change.
     replace(&server, "db", "www A 192.0.2.2\n")?;
     await_addresses(&server, "www.lan.test", &["192.0.2.2"])?;
-    wait_for(|| serial().filter(|now| *now > before)).context("the serial stays")?;
+    eventually(|| serial().filter(|now| *now > before)).context("the serial stays")?;
     let took = changed.elapsed();
-    ensure!(took < Duration::from_secs(1), "{took:?}");
+    ensure!(took < time_limit(Duration::from_secs(1)), "{took:?}");
     Ok(())
 }
 
@@ -197,7 +195,7 @@ fn timing_a_changed_record_is_answered_with_a_higher_serial_within_a_second() ->
 fn a_zone_file_answers_as_in_coredns_but_for_signatures_and_other_names() -> anyhow::Result<()> {
     let services = "svc HTTPS 0 www\nwww HTTPS 1 . alpn=h2\n";
     let db = format!("{ZONE}{services}");
-    let corefile = ".:PORT {\n file db lan.test\n rewrite name exact a.test www.lan.test\n}\n";
+    let corefile = ".:@dns {\n file db lan.test\n rewrite name exact a.test www.lan.test\n}\n";
     let server = serve(&db, corefile)?;
     for (name, qtype, dnssec_ok, expected) in [
         (
@@ -225,7 +223,7 @@ fn a_zone_file_answers_as_in_coredns_but_for_signatures_and_other_names() -> any
 #[test]
 fn only_bufsize_allows_udp_responses_above_1232_bytes() -> anyhow::Result<()> {
     let texts = (0..10).map(|n| format!("long TXT {n}{}\n", "t".repeat(199)));
-    let corefile = "lan.test:PORT {\n file db\n}\nbig.test:PORT {\n file db\n bufsize 4096\n}\n";
+    let corefile = "lan.test:@dns {\n file db\n}\nbig.test:@dns {\n file db\n bufsize 4096\n}\n";
     let server = serve(&texts.collect::<String>(), corefile)?;
     for (name, payload, is_whole) in [
         ("long.lan.test", 4096, false),
@@ -242,11 +240,11 @@ fn only_bufsize_allows_udp_responses_above_1232_bytes() -> anyhow::Result<()> {
 
 #[test]
 fn no_query_is_lost_while_the_zone_file_changes() -> anyhow::Result<()> {
-    let server = serve("www A 192.0.2.1\n", "lan.test:PORT {\n file db\n}\n")?;
+    let server = serve("www A 192.0.2.1\n", "lan.test:@dns {\n file db\n}\n")?;
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let asking = scope.spawn(|| -> anyhow::Result<u32> {
-            let client = server.udp().timeout(Duration::from_secs(2));
+            let client = server.udp();
             let mut count = 0;
             while !is_over.load(Ordering::Relaxed) {
                 let response = client.query("www.lan.test", RecordType::A)?;
@@ -267,7 +265,7 @@ fn no_query_is_lost_while_the_zone_file_changes() -> anyhow::Result<()> {
                 "db",
                 &format!("{before}www A 192.0.2.256\n{after}"),
             )?;
-            let line = server.process().wait_for_line("keeping the last")?;
+            let line = server.process.wait_for_line("keeping the last")?;
             ensure!(line.contains("db:40:7: expected an IPv4 address"), "{line}");
             pause(Duration::from_millis(500));
             await_addresses(&server, "www.lan.test", &["192.0.2.4"])
@@ -299,7 +297,7 @@ fn invalid_zone_file_is_fatal_at_startup_but_a_missing_one_is_not() -> anyhow::R
 
     let upstream = upstream()?;
     let corefile = format!(
-        ".:PORT {{\n file later lan.test\n forward . {}\n}}\n",
+        ".:@dns {{\n file later lan.test\n forward . {}\n}}\n",
         upstream.addr()
     );
     let server = serve("", &corefile)?;
@@ -314,36 +312,36 @@ fn invalid_zone_file_is_fatal_at_startup_but_a_missing_one_is_not() -> anyhow::R
 fn a_directory_gains_and_loses_zones() -> anyhow::Result<()> {
     let upstream = upstream()?;
     let corefile = format!(
-        ".:PORT {{\n root .\n auto {{\n directory .\n }}\n forward . {}\n}}\n",
+        ".:@dns {{\n root .\n auto {{\n directory .\n }}\n forward . {}\n}}\n",
         upstream.addr()
     );
     let db = format!("{ZONE_HEADER}www A 192.0.2.1\n");
-    let server = DnsServer::launch(|| portolan().file("db.one.test", &db), &corefile)?;
+    let server = TestServer::launch(portolan().file("db.one.test", &db), &corefile)?;
     await_addresses(&server, "www.one.test", &["192.0.2.1"])?;
     await_addresses(&server, "www.two.test", &["198.51.100.3"])?;
     replace(&server, "db.two.test", "www A 192.0.2.2\n")?;
     await_addresses(&server, "www.two.test", &["192.0.2.2"])?;
-    fs::remove_file(server.process().directory().join("db.one.test"))?;
+    fs::remove_file(server.process.directory().join("db.one.test"))?;
     await_addresses(&server, "www.one.test", &["198.51.100.3"])
 }
 
 #[test]
 fn a_reload_keeps_zones_whose_directive_stays() -> anyhow::Result<()> {
-    let corefile = "lan.test:PORT {\n file db\n}\n";
+    let corefile = "lan.test:@dns {\n file db\n}\n";
     let server = serve("www A 192.0.2.1\n", corefile)?;
     // This error would be fatal at startup.
     replace(&server, "db", "www A\n")?;
-    server.process().wait_for_line("keeping the last")?;
+    server.process.wait_for_line("keeping the last")?;
     let port = server.addr().port().to_string();
-    let corefile = format!("{corefile}more.test:PORT {{\n file db.more\n}}\n");
-    let corefile = corefile.replace("PORT", &port);
-    let directory = server.process().directory();
+    let corefile = format!("{corefile}more.test:@dns {{\n file db.more\n}}\n");
+    let corefile = corefile.replace("@dns", &port);
+    let directory = server.process.directory();
     fs::write(
         directory.join("db.more"),
         format!("{ZONE_HEADER}www A 192.0.2.2\n"),
     )?;
     fs::write(directory.join("Corefile"), corefile)?;
-    server.process().signal(Signal::SIGHUP)?;
+    server.process.signal(Signal::SIGHUP)?;
     await_addresses(&server, "www.more.test", &["192.0.2.2"])?;
     await_addresses(&server, "www.lan.test", &["192.0.2.1"])
 }
@@ -352,11 +350,11 @@ fn a_reload_keeps_zones_whose_directive_stays() -> anyhow::Result<()> {
 fn zones_of_two_blocks_have_separate_metrics() -> anyhow::Result<()> {
     let (other, metrics) = (free_port(), free_port());
     let corefile = format!(
-        "lan.test:PORT {{\n file db\n prometheus 127.0.0.1:{metrics}\n}}\nlan.test:{other} {{\n file small\n}}\n"
+        "lan.test:@dns {{\n file db\n prometheus 127.0.0.1:{metrics}\n}}\nlan.test:{other} {{\n file small\n}}\n"
     );
     let db = format!("{ZONE_HEADER}www A 192.0.2.1\n");
     let launch = || portolan().file("db", &db).file("small", ZONE_HEADER);
-    let server = DnsServer::launch(launch, &corefile)?;
+    let server = TestServer::launch(launch(), &corefile)?;
     for (port, records) in [(server.addr().port(), 4.0), (other, 3.0)] {
         let labels = [&*format!("server=\"dns://:{port}\""), "zone=\"lan.test.\""];
         let found = || {
@@ -367,7 +365,7 @@ fn zones_of_two_blocks_have_separate_metrics() -> anyhow::Result<()> {
             )
             .ok()
         };
-        wait_for(|| found().filter(|found| *found == records))
+        eventually(|| found().filter(|found| *found == records))
             .with_context(|| format!("{port}: {:?}", found()))?;
     }
     Ok(())
@@ -403,15 +401,15 @@ fn check_reports_errors_and_warnings_in_zone_files() -> anyhow::Result<()> {
 #[test]
 fn config_map_swap_is_followed_and_backup_files_are_ignored() -> anyhow::Result<()> {
     // The unanchored pattern also matches the names of backup files.
-    let corefile = ".:PORT {\n auto {\n directory map (.*)\\.zone {1}\n }\n}\n";
+    let corefile = ".:@dns {\n auto {\n directory map (.*)\\.zone {1}\n }\n}\n";
     let zone = |last: u8| format!("{ZONE_HEADER}www A 192.0.2.{last}\n");
     let launch = || {
         portolan()
             .file("map/..1/a.test.zone", &zone(1))
             .file("map/..2/a.test.zone", &zone(2))
     };
-    let server = DnsServer::launch(launch, corefile)?;
-    let map = server.process().directory().join("map");
+    let server = TestServer::launch(launch(), corefile)?;
+    let map = server.process.directory().join("map");
     symlink("..1", map.join("..data"))?;
     symlink("..data/a.test.zone", map.join("a.test.zone"))?;
     await_addresses(&server, "www.a.test", &["192.0.2.1"])?;

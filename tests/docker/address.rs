@@ -11,14 +11,15 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::netns;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::server::ServerUnderTest;
 use super::server::addresses;
+use super::server::launch_server;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::portolan;
@@ -26,7 +27,7 @@ use crate::support::skip;
 
 /// A Corefile without `host_ip`, whose upstream is a closed port.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKET
         label NAMES_LABEL
@@ -84,7 +85,7 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
     let launch = portolan()
         .env("JOYRIDE_HOSTNAME", "host.example.org")
         .env("JOYRIDE_HOSTNAME_DNS_ENTRY", "true");
-    let server = host.enter(|| ServerUnderTest::launch(launch, &corefile))?;
+    let server = host.enter(|| launch_server(launch, &corefile))?;
     let ask = |name: &str, qtype| {
         let response = host.enter(|| server.udp().query(name, qtype))?;
         anyhow::Ok(addresses(&response))
@@ -105,11 +106,11 @@ fn names_follow_a_network_that_comes_late_and_changes_timing() -> anyhow::Result
                 found = both.into_iter().collect::<anyhow::Result<_>>().ok()?;
                 (found == expected).then_some(())
             };
-            let right = wait_for(is_right);
+            let right = eventually(is_right);
             right.with_context(|| format!("{name}: {found:?}\n{}", server.output()))?;
         }
         ensure!(
-            start.elapsed() < UPDATE_DEADLINE,
+            start.elapsed() < time_limit(UPDATE_DEADLINE),
             "{v4}: {:?}",
             start.elapsed()
         );
@@ -141,9 +142,9 @@ fn the_address_of_a_container_is_served_with_a_warning() -> anyhow::Result<()> {
     container.start()?;
     let inside = NetworkNamespace::of_process(container.pid()?)?;
     let corefile = COREFILE.replace("SOCKET", engine.host());
-    let server = inside.enter(|| ServerUnderTest::launch(portolan(), &corefile))?;
+    let server = inside.enter(|| launch_server(portolan(), &corefile))?;
     let line = server
-        .process()
+        .process
         .wait_for_line("it looks like the address of this container")?;
     ensure!(line.contains(container.name()), "{line}");
     Ok(())
@@ -155,8 +156,8 @@ fn only_local_networks_may_recurse_and_refusals_are_logged_once() -> anyhow::Res
         return Ok(());
     };
     let server = host.enter(|| {
-        let corefile = ".:DNS_PORT {\n forward . 127.0.0.1:9 {\n max_fails 0\n }\n}\n";
-        ServerUnderTest::launch(portolan(), corefile)
+        let corefile = ".:@dns {\n forward . 127.0.0.1:9 {\n max_fails 0\n }\n}\n";
+        launch_server(portolan(), corefile)
     })?;
     set_addresses(&host, &["10.92.0.10/24", "2001:db8:1::10/64"])?;
     // Both the local and the remote client address are on this host. The upstream is a closed port,
@@ -172,7 +173,7 @@ fn only_local_networks_may_recurse_and_refusals_are_logged_once() -> anyhow::Res
         let octets = host.enter(|| {
             let socket = std::net::UdpSocket::bind((source, 0))?;
             socket.set_read_timeout(Some(Duration::from_secs(5)))?;
-            socket.send_to(&query.encode()?, ("::1", server.dns().port()))?;
+            socket.send_to(&query.encode()?, ("::1", server.addr().port()))?;
             let mut response = vec![0; 512];
             let length = socket.recv(&mut response)?;
             response.truncate(length);
@@ -182,12 +183,12 @@ fn only_local_networks_may_recurse_and_refusals_are_logged_once() -> anyhow::Res
         anyhow::Ok(response.metadata.response_code)
     };
     let is_let_in = || (ask("2001:db8:1::20").ok()? == ResponseCode::ServFail).then_some(());
-    wait_for(is_let_in).with_context(|| server.output())?;
+    eventually(is_let_in).with_context(|| server.output())?;
     for _ in 0..3 {
         ensure!(ask("2001:db8:9::20")? == ResponseCode::Refused);
     }
     let line = "`allow_from local 2001:db8:9::/64`";
-    server.process().wait_for_line(line)?;
-    ensure!(server.count_lines(line) == 1, "{}", server.output());
+    server.process.wait_for_line(line)?;
+    ensure!(server.count(line) == 1, "{}", server.output());
     Ok(())
 }

@@ -15,16 +15,19 @@ use portolan_testkit::client::LoadResponse;
 use portolan_testkit::docker::EngineControl;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::fake::container;
 use super::restart::points_to_host;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 
 /// A Corefile with a short linger time and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKET
         host_ip 192.168.16.61
@@ -32,15 +35,12 @@ const COREFILE: &str = "\
         linger 300ms
         unknown_action nxdomain
     }
-    prometheus :METRICS_PORT
+    prometheus :@metrics
 }
 ";
 
 /// The `linger` value in `COREFILE`.
 const LINGER: Duration = Duration::from_millis(300);
-
-/// The duration of the load.
-const DURATION: Duration = Duration::from_secs(10);
 
 const CHANGE_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -49,7 +49,7 @@ const CHANGES: u32 = 1_000;
 /// The query rate, in queries per second.
 const RATE: u32 = 2_000;
 
-/// The maximum age of an answer on a busy machine.
+/// The maximum age of an answer on an idle machine.
 const MAX_STALENESS: Duration = Duration::from_millis(500);
 
 /// The maximum growth of resident memory, in KiB. It allows for buffers, but not for a leak per
@@ -69,10 +69,10 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
     }
     control.run(container("steady", "steady.example.org"));
     let mut generations = vec![swing(&control, 0)];
-    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", &engine.host()))?;
+    let server = start_server(&COREFILE.replace("SOCKET", &engine.host()))?;
     server.await_addresses("pair.example.org", &["192.0.2.1", "192.0.2.2"])?;
     server.await_addresses("swing.example.org", &["10.0.0.0"])?;
-    let changes = server.metric("portolan_table_changes_total", &[])?;
+    let changes = server.metric_with("portolan_table_changes_total", &[])?;
 
     let names = [
         "pair.example.org",
@@ -81,28 +81,44 @@ fn churn_loses_and_mixes_up_nothing_timing() -> anyhow::Result<()> {
     ];
     let plan = LoadPlan {
         names: names.map(str::to_owned).to_vec(),
-        ..LoadPlan::new("", RATE, DURATION + Duration::from_millis(500))
+        ..LoadPlan::new("", RATE, 2 * TEST_TIMEOUT)
     };
-    let resident = server.process().resident_kib()?;
-    let load = LoadGenerator::start(server.dns(), &plan, check_answer)?;
+    let resident = server.process.resident_kib()?;
+    let load = LoadGenerator::start(server.addr(), &plan, check_answer)?;
     churn(&control, &mut generations);
-    let report = load.wait();
-    let growth = server.process().resident_kib()?.saturating_sub(resident);
+    // Keep the load running until it has seen the last generation.
+    let has_last = |found: Vec<IpAddr>| {
+        found.iter().filter_map(generation).max() == Some(generations.len() - 1)
+    };
+    ensure!(
+        eventually(|| server.addresses("swing.example.org").is_ok_and(has_last)),
+        "the last change is not served"
+    );
+    let sent = load.sent();
+    ensure!(
+        eventually(|| load.sent() > sent + names.len()),
+        "the load has ended"
+    );
+    let report = load.stop();
+    let growth = server.process.resident_kib()?.saturating_sub(resident);
 
     report.ensure_all_correct(1)?;
-    let changes = server.metric("portolan_table_changes_total", &[])? - changes;
+    let changes = server.metric_with("portolan_table_changes_total", &[])? - changes;
     ensure!(
         changes >= f64::from(CHANGES) * 0.9,
         "only {changes} changes"
     );
-    let swaps = server.metric("portolan_table_swaps_total", &[])?;
+    let swaps = server.metric_with("portolan_table_swaps_total", &[])?;
     let staleness = check_order(&report, &generations)?;
     eprintln!(
         "{} queries, {changes} changes, {swaps} swaps: p50 {:?}, p99 {:?}, max {:?}",
         report.sent, report.p50, report.p99, report.max,
     );
     eprintln!("oldest answer {staleness:?}, {growth} KiB more resident");
-    ensure!(staleness < MAX_STALENESS, "an answer was {staleness:?} old");
+    ensure!(
+        staleness < time_limit(MAX_STALENESS),
+        "an answer was {staleness:?} old"
+    );
     ensure!(growth < MAX_GROWTH_KIB, "{growth} KiB more resident");
     Ok(())
 }

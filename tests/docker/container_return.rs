@@ -11,11 +11,12 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::time_limit;
 
 use super::engine::DockerEngine;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
 use super::server::addresses;
+use super::server::start_server;
 use crate::dns::router::DnsmasqRouter;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::support::needs;
@@ -49,8 +50,8 @@ fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -
             },
         )?;
     let container = engine.run_named(&names.join(","))?;
-    let server = ServerUnderTest::start(&format!(
-        ".:DNS_PORT {{
+    let server = start_server(&format!(
+        ".:@dns {{
     docker-cluster {{
         host_ip {HOST_IP}
         label NAMES_LABEL
@@ -66,7 +67,7 @@ fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -
         public.addr(),
     ))?;
     server.await_host(&names[1])?;
-    let router = DnsmasqRouter::start(server.dns(), public.addr(), &[])?;
+    let router = DnsmasqRouter::start(server.addr(), public.addr(), &[])?;
     let query = || -> anyhow::Result<Vec<Vec<IpAddr>>> {
         pause(Duration::from_millis(200));
         let client = DnsClient::udp(router.addr());
@@ -91,7 +92,7 @@ fn a_container_that_was_stopped_for_a_minute_is_back_within_the_negative_ttl() -
     while query()? != local {
         let waited = started.elapsed();
         ensure!(
-            waited < NEGATIVE_TTL + ROUNDING,
+            waited < NEGATIVE_TTL + time_limit(ROUNDING),
             "not back after {waited:?}"
         );
     }

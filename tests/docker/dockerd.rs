@@ -19,21 +19,17 @@ use std::process::Child;
 use std::process::Command;
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
 use crate::support::needs;
 use crate::support::needs_root;
-
-/// The time that an engine may take to start or stop.
-const ENGINE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A private `dockerd` process. Dropping it removes its containers, processes and mounts.
 #[derive(Debug)]
@@ -160,14 +156,11 @@ impl Dockerd {
 
     /// Waits until the API answers.
     pub(super) fn await_api(&self) -> anyhow::Result<()> {
-        let start = clock();
-        while ping(&self.socket()).is_err() {
-            if start.elapsed() > ENGINE_TIMEOUT {
-                let log = fs::read_to_string(self.directory.path().join("log"))?;
-                anyhow::bail!("the engine does not answer:\n{log}");
-            }
-            pause(Duration::from_millis(2));
+        if !eventually(|| ping(&self.socket()).is_ok()) {
+            let log = fs::read_to_string(self.directory.path().join("log"))?;
+            anyhow::bail!("the engine does not answer:\n{log}");
         }
+
         Ok(())
     }
 
@@ -186,15 +179,12 @@ impl Dockerd {
             return Ok(());
         };
         signal(child.id(), "TERM")?;
-        let start = clock();
-        while child.try_wait()?.is_none() {
-            if start.elapsed() > ENGINE_TIMEOUT {
-                child.kill()?;
-                child.wait()?;
-                anyhow::bail!("the engine does not stop");
-            }
-            pause(Duration::from_millis(10));
+        if eventually(|| child.try_wait().ok().flatten()).is_none() {
+            child.kill()?;
+            child.wait()?;
+            anyhow::bail!("the engine does not stop");
         }
+
         Ok(())
     }
 
@@ -267,7 +257,7 @@ pub(super) fn signal(pid: u32, signal: &str) -> anyhow::Result<()> {
 /// Checks that the engine at `socket` answers `/_ping`.
 fn ping(socket: &Path) -> anyhow::Result<()> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(ENGINE_TIMEOUT))?;
+    stream.set_read_timeout(Some(TEST_TIMEOUT))?;
     stream.write_all(b"GET /_ping HTTP/1.0\r\nHost: docker\r\n\r\n")?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;

@@ -3,16 +3,16 @@
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 
 /// A Corefile with no linger time and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKETS
         host_ip 192.168.16.61
@@ -20,7 +20,7 @@ const COREFILE: &str = "\
         linger 0s
         unknown_action nxdomain
     }
-    prometheus :METRICS_PORT
+    prometheus :@metrics
 }
 ";
 
@@ -38,7 +38,7 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
     two.control()
         .run(container("c1", "both.example.org two.example.org"));
     let sockets = format!("{} {}", one.host(), two.host());
-    let server = ServerUnderTest::start(&COREFILE.replace("SOCKETS", &sockets))?;
+    let server = start_server(&COREFILE.replace("SOCKETS", &sockets))?;
     for name in ["one", "two", "both"] {
         server.await_host(&format!("{name}.example.org"))?;
     }
@@ -50,7 +50,7 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
     // Losing an engine removes no names.
     drop(one);
     server
-        .process()
+        .process
         .wait_for_line("lost connection to Docker daemon")?;
     server.await_host("both.example.org")?;
     server.await_host("two.example.org")?;
@@ -63,8 +63,8 @@ fn engines_share_names_and_keep_their_own() -> anyhow::Result<()> {
 fn a_burst_of_events_ends_in_the_correct_state() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
-    let server = ServerUnderTest::start(&COREFILE.replace("SOCKETS", &engine.host()))?;
-    server.process().wait_for_line("synced 0 containers")?;
+    let server = start_server(&COREFILE.replace("SOCKETS", &engine.host()))?;
+    server.process.wait_for_line("synced 0 containers")?;
     let control = engine.control();
     for number in 0..CONTAINERS {
         control.run(container(
@@ -75,16 +75,16 @@ fn a_burst_of_events_ends_in_the_correct_state() -> anyhow::Result<()> {
     for number in (0..CONTAINERS).filter(|number| number % 2 == 1) {
         control.destroy(&format!("c{number}"));
     }
-    let containers = || server.metric("portolan_docker_containers", &[]);
+    let containers = || server.metric_with("portolan_docker_containers", &[]);
     let expected = f64::from(u32::try_from(CONTAINERS / 2)?);
     let is_settled = || containers().is_ok_and(|count| (count - expected).abs() < 0.5);
-    wait_for(|| is_settled().then_some(()))
+    eventually(|| is_settled().then_some(()))
         .with_context(|| format!("{:?} containers, not {expected}", containers()))?;
     for number in (0..CONTAINERS).step_by(100) {
         server.await_host(&format!("n{number}.example.org"))?;
         let odd = format!("n{}.example.org", number + 1);
         server.await_rcode(&odd, ResponseCode::NXDomain)?;
     }
-    ensure!(server.count_lines("panicked") == 0, "{}", server.output());
+    ensure!(server.count("panicked") == 0, "{}", server.output());
     Ok(())
 }

@@ -1,23 +1,21 @@
 //! Tests of `/api/v1/explain` for the names of real containers.
 
-use std::time::Duration;
-
 use anyhow::ensure;
-use portolan_testkit::process::pause;
 
 use super::engine::DockerEngine;
 use super::engine::TestContainer;
 use super::engine::names_label;
-use super::server::ServerUnderTest;
+use super::server::launch_server;
 use crate::observe::explain::await_explanation;
 use crate::observe::explain::fetch_explanation;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// A Corefile with a hosts file, Docker, and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
-example.org:DNS_PORT {
+example.org:@dns {
     bind 127.0.0.1
-    health 127.0.0.1:HEALTH_PORT
+    health 127.0.0.1:@health
     hosts hosts.txt {
         fallthrough
     }
@@ -31,15 +29,15 @@ example.org:DNS_PORT {
 }
 ";
 
-fn start(corefile: &str) -> anyhow::Result<ServerUnderTest> {
+fn start(corefile: &str) -> anyhow::Result<TestServer> {
     let launch = portolan().file("hosts.txt", "# names\n\n192.0.2.99 both.example.org\n");
-    ServerUnderTest::launch(launch, corefile)
+    launch_server(launch, corefile)
 }
 
 /// Waits until `explain` reports `cause` for `name`, and checks its text. `@` in `expected` is
 /// replaced with the container's name.
 fn await_cause(
-    server: &ServerUnderTest,
+    server: &TestServer,
     name: &str,
     container: &TestContainer,
     cause: &str,
@@ -47,7 +45,7 @@ fn await_cause(
 ) -> anyhow::Result<()> {
     let expected = expected.replace('@', container.name());
     await_explanation(
-        server.health_port(),
+        server.ports.health,
         &format!("name={name}"),
         cause,
         &expected,
@@ -118,7 +116,7 @@ fn a_container_that_ends_lingers_then_has_stopped_then_is_gone() -> anyhow::Resu
     let web = engine.run_named("ends.example.org")?;
     server.await_host("ends.example.org")?;
     web.stop()?;
-    let (cause, sentences) = fetch_explanation(server.health_port(), "name=ends.example.org")?;
+    let (cause, sentences) = fetch_explanation(server.ports.health, "name=ends.example.org")?;
     let is_expected = sentences.starts_with("ends.example.org is 192.168.16.61 for ")
         && sentences.ends_with(&format!(
             " s. Container {} on this host has stopped.",
@@ -209,7 +207,7 @@ fn container_in_another_server_block_is_explained_with_both_blocks() -> anyhow::
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let others = "sub.example.org:DNS_PORT {
+    let others = "sub.example.org:@dns {
     bind 127.0.0.1
     hosts hosts.txt {
         unknown_action nxdomain
@@ -237,7 +235,7 @@ fn control_characters_in_labels_are_escaped() -> anyhow::Result<()> {
     let server = start(COREFILE)?;
     let hostile = "http://evil.example.org/\u{1b}[31m<script>\u{202e}";
     let evil = engine.run_named(hostile)?;
-    pause(Duration::from_millis(100));
+
     let expected = "evil.example.org is not a local name. Container @ has \
      \"http://evil.example.org/\\u{1b}[31m<script>\\u{202e}\" in its label, which is not a valid \
      DNS name. Clients get NXDOMAIN. -> Change the label to evil.example.org.";

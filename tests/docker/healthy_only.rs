@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::engine::DockerEngine;
 use super::engine::TestContainer;
 use super::engine::names_label;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 
 /// A Corefile that serves only healthy containers and returns NXDOMAIN for other names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
@@ -30,7 +30,7 @@ fn name_resolves_only_while_its_container_is_healthy_timing() -> anyhow::Result<
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = ServerUnderTest::start(COREFILE)?;
+    let server = start_server(COREFILE)?;
     let sick = run_checked(&engine, "sick.example.org")?;
     let _unchecked = engine.run_named("unchecked.example.org")?;
     server.await_host("unchecked.example.org")?;
@@ -67,12 +67,9 @@ fn initial_sync_respects_container_health_timing() -> anyhow::Result<()> {
             container.name(),
         ];
         let is_known = || engine.docker(&format).is_ok_and(|found| found == health);
-        ensure!(
-            wait_for(|| is_known().then_some(())).is_some(),
-            "never {health}"
-        );
+        ensure!(eventually(is_known), "never {health}");
     }
-    let server = ServerUnderTest::start(COREFILE)?;
+    let server = start_server(COREFILE)?;
     server.await_host("well.example.org")?;
     portolan_testkit::process::pause(Duration::from_millis(300));
     ensure!(

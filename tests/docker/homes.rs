@@ -9,12 +9,12 @@ use anyhow::ensure;
 use super::engine::DockerEngine;
 use super::project::ComposeProject;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 
 /// The base Corefile. The linger time is long because Compose recreates containers slowly on a busy
 /// machine.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
@@ -120,7 +120,7 @@ fn check(scenario: &ComposeScenario) -> anyhow::Result<()> {
     let Some(project) = ComposeProject::new(scenario.title, &own_zone(scenario.file))? else {
         return Ok(());
     };
-    let server = ServerUnderTest::start(&COREFILE.replace("LINE", &own_zone(scenario.line)))?;
+    let server = start_server(&COREFILE.replace("LINE", &own_zone(scenario.line)))?;
     project.compose(&["up", "-d"])?;
     let names = scenario.names.iter().map(|(name, service)| {
         let name = own_zone(&name.replace("PROJECT", project.name()));

@@ -4,21 +4,22 @@ use std::fmt::Write as _;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::engine::DockerEngine;
-use super::server::ServerUnderTest;
+use super::server::start_server;
+use crate::server::TestServer;
 
 /// A Corefile that returns NXDOMAIN for unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
         label NAMES_LABEL
         unknown_action nxdomain
     }
-    prometheus :METRICS_PORT
+    prometheus :@metrics
 }
 ";
 
@@ -27,7 +28,7 @@ fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = ServerUnderTest::start(COREFILE)?;
+    let server = start_server(COREFILE)?;
     let long_label = "x".repeat(64);
     let name_of_256_octets = format!("{}.org", ["x".repeat(62).as_str(); 4].join("."));
     let mut many = String::new();
@@ -66,8 +67,8 @@ fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
         server.await_host(&good)?;
         warned += 1;
         // The log is written by a thread of its own.
-        wait_for(|| (server.count_lines("labels that cannot be used") >= warned).then_some(()));
-        let lines = server.count_lines("labels that cannot be used");
+        eventually(|| server.count("labels that cannot be used") >= warned);
+        let lines = server.count("labels that cannot be used");
         ensure!(
             lines == warned,
             "{lines} warnings after {warned} containers:\n{}",
@@ -85,17 +86,17 @@ fn hostile_labels_are_logged_once_counted_and_ignored() -> anyhow::Result<()> {
     // Once a later event is served, any warning about the restart has been logged.
     let _later = engine.run_named("later.example.org")?;
     server.await_host("later.example.org")?;
-    let lines = server.count_lines("labels that cannot be used");
+    let lines = server.count("labels that cannot be used");
     ensure!(
         lines == warned,
         "told again after a restart:\n{}",
         server.output()
     );
-    let longest = server.process().lines().iter().map(String::len).max();
+    let longest = server.process.lines().iter().map(String::len).max();
     ensure!(longest < Some(2_000), "a line of {longest:?} octets");
     let is_clean = |line: &String| !line.contains(char::is_control);
     ensure!(
-        server.process().lines().iter().all(is_clean),
+        server.process.lines().iter().all(is_clean),
         "{}",
         server.output()
     );
@@ -107,7 +108,7 @@ fn ten_thousand_names_leave_room_for_others() -> anyhow::Result<()> {
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = ServerUnderTest::start(COREFILE)?;
+    let server = start_server(COREFILE)?;
     let mut many = String::new();
     for number in 0..10_000 {
         write!(many, "n{number}.x.org ")?;
@@ -116,13 +117,13 @@ fn ten_thousand_names_leave_room_for_others() -> anyhow::Result<()> {
     server.await_host("n0.x.org")?;
     server.await_host("n99.x.org")?;
     ensure!(server.addresses("n9999.x.org")?.is_empty(), "no bound");
-    let names = server.metric("portolan_docker_names", &[])?;
+    let names = server.metric_with("portolan_docker_names", &[])?;
     ensure!((names - 100.0).abs() < 0.5, "{names} names");
     let _other = engine.run_named("other.example.org")?;
     server.await_host("other.example.org")
 }
 
 /// Returns the number of invalid names ignored so far.
-fn ignored(server: &ServerUnderTest) -> anyhow::Result<f64> {
-    server.metric("portolan_docker_invalid_names_total", &[])
+fn ignored(server: &TestServer) -> anyhow::Result<f64> {
+    server.metric_with("portolan_docker_invalid_names_total", &[])
 }

@@ -20,6 +20,7 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
+use portolan_testkit::wait::time_limit;
 
 use self::build::BuiltImage;
 use self::project::ImageProject;
@@ -195,7 +196,7 @@ fn image_defaults_behave_like_joyride() -> anyhow::Result<()> {
 
     let healthy = project.await_healthy()?;
     ensure!(
-        healthy < Duration::from_secs(10),
+        healthy < time_limit(Duration::from_secs(10)),
         "healthy after {healthy:?}"
     );
     for label in ["new", "one", "two", "three"] {
@@ -250,7 +251,7 @@ fn hardened_compose_file_runs_read_only_and_unprivileged() -> anyhow::Result<()>
 
     let healthy = project.await_healthy()?;
     ensure!(
-        healthy < Duration::from_secs(10),
+        healthy < time_limit(Duration::from_secs(10)),
         "healthy after {healthy:?}"
     );
     project.await_addresses(&name, &[&HOST_IP.to_string()])?;
@@ -277,7 +278,7 @@ fn in_the_network_of_the_host_a_reload_opens_another_low_port() -> anyhow::Resul
 
     let healthy = project.await_healthy()?;
     ensure!(
-        healthy < Duration::from_secs(10),
+        healthy < time_limit(Duration::from_secs(10)),
         "healthy after {healthy:?}"
     );
     project.await_addresses(&name, &[&HOST_IP.to_string()])?;

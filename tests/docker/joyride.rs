@@ -17,14 +17,14 @@ use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::machine::ensure_silence;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
 use super::server::ensure_no_data;
+use super::server::launch_server;
 use crate::support::needs;
 use crate::support::portolan;
 
 /// Joyride's default Corefile with other ports and paths.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     hosts hosts.d/hosts {
         fallthrough
     }
@@ -42,8 +42,8 @@ const COREFILE: &str = "\
         fallthrough
     }
     errors
-    health :HEALTH_PORT
-    prometheus :METRICS_PORT
+    health :@health
+    prometheus :@metrics
 }
 ";
 
@@ -87,7 +87,7 @@ fn names_of_labels_and_of_the_hosts_file_are_answered() -> anyhow::Result<()> {
         "joyride.host.name",
         "one.example.com, two.example.com,three.example.com",
     )])?;
-    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
+    let server = launch_server(joyride(), COREFILE)?;
     for name in [
         "new.example.com",
         "one.example.com",
@@ -119,7 +119,7 @@ fn a_known_name_is_known_for_every_type() -> anyhow::Result<()> {
         return Ok(());
     };
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
-    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
+    let server = launch_server(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
     for name in ["app.example.com", "static-host.example.com"] {
         for qtype in [RecordType::AAAA, RecordType::HTTPS, RecordType::MX] {
@@ -142,7 +142,7 @@ fn environment_overrides_the_corefile() -> anyhow::Result<()> {
         let launch = joyride()
             .env("DOCKER_SOCKET", &engine.host())
             .env(variable, value);
-        let server = ServerUnderTest::launch(launch, COREFILE)?;
+        let server = launch_server(launch, COREFILE)?;
         server.await_host("app.example.com")?;
         for client in [server.udp(), server.tcp()] {
             let response = client.query("unknown.example.com", RecordType::A)?;
@@ -162,9 +162,9 @@ fn an_unknown_name_gets_no_answer_and_is_counted() -> anyhow::Result<()> {
         return Ok(());
     };
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
-    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
+    let server = launch_server(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
-    let dropped = || server.metric("portolan_queries_dropped_total", &["docker-cluster"]);
+    let dropped = || server.metric_with("portolan_queries_dropped_total", &["docker-cluster"]);
     let before = dropped()?;
 
     for qtype in [RecordType::A, RecordType::AAAA, RecordType::HTTPS] {
@@ -189,7 +189,7 @@ fn dropped_query_leaves_the_connection_open() -> anyhow::Result<()> {
         return Ok(());
     };
     let _app = engine.run_labelled(&[("joyride.host.name", "app.example.com")])?;
-    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
+    let server = launch_server(joyride(), COREFILE)?;
     server.await_host("app.example.com")?;
     let mut connection = server.tcp().connect()?;
     connection.send(&Query::new("unknown.example.com", RecordType::A).encode()?)?;
@@ -207,8 +207,8 @@ fn dig_times_out_for_an_unknown_name() -> anyhow::Result<()> {
     if !needs(&["dig"]) {
         return Ok(());
     }
-    let server = ServerUnderTest::launch(joyride(), COREFILE)?;
-    let port = server.dns().port().to_string();
+    let server = launch_server(joyride(), COREFILE)?;
+    let port = server.addr().port().to_string();
     let output = Command::new("dig")
         .args(["@127.0.0.1", "-p", &port, "+time=1", "+tries=1"])
         .arg("unknown.example.com")

@@ -7,16 +7,17 @@ use hickory_proto::rr::RecordType;
 use super::engine::DockerEngine;
 use super::engine::names_label;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
 use super::server::addresses;
 use super::server::ensure_no_data;
 use super::server::ips;
+use super::server::start_server;
 use super::upstream::OUTSIDE;
 use super::upstream::PublicUpstream;
+use crate::server::TestServer;
 
 /// A Corefile that forwards unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
@@ -49,7 +50,7 @@ fn names_come_in_many_spellings() -> anyhow::Result<()> {
     ] {
         server.await_host(name)?;
     }
-    let warnings = server.count_lines("cannot be used");
+    let warnings = server.count("cannot be used");
     ensure!(warnings == 0, "{}", server.output());
     Ok(())
 }
@@ -136,9 +137,8 @@ fn an_alias_leads_to_names_in_the_table_and_outside() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn start() -> anyhow::Result<(ServerUnderTest, PublicUpstream)> {
+fn start() -> anyhow::Result<(TestServer, PublicUpstream)> {
     let upstream = PublicUpstream::start()?;
-    let server =
-        ServerUnderTest::start(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
+    let server = start_server(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
     Ok((server, upstream))
 }

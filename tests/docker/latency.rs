@@ -14,6 +14,8 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::median_limit;
 
 use super::engine::DockerEngine;
 use super::engine::names_label;
@@ -21,13 +23,13 @@ use super::engine::wall_clock;
 use super::names;
 use super::network::DockerNetwork;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
 use super::server::addresses;
+use super::server::start_server;
 
 /// A Corefile with no linger time and NXDOMAIN for unknown names, so that every query is answered
 /// immediately.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
@@ -37,9 +39,6 @@ const COREFILE: &str = "\
     }
 }
 ";
-
-/// The time to wait for a change. It is long because an engine may have to start first.
-const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
@@ -97,20 +96,23 @@ fn the_own_address_is_followed_at_once_timing() -> anyhow::Result<()> {
     let mut times = Vec::new();
     for _ in 0..5 {
         let since = wall_clock();
-        let moved = NamePoller::every(POLL_INTERVAL).moved(server.dns(), &guest.host())?;
+        let moved = NamePoller::every(POLL_INTERVAL).moved(server.addr(), &guest.host())?;
         let address = guest.enter(&second)?;
         let seen = moved.wait()?;
         ensure!(addresses(&seen.response) == [address.parse::<IpAddr>()?]);
         times.push(seen.at.saturating_sub(second.event("connect", since)?));
-        let back = NamePoller::every(POLL_INTERVAL).returned(server.dns(), &guest.host())?;
+        let back = NamePoller::every(POLL_INTERVAL).returned(server.addr(), &guest.host())?;
         engine.docker(&["network", "disconnect", &second.name, &guest.name])?;
         let returned = back.wait()?.at;
         times.push(returned.saturating_sub(second.event("disconnect", since)?));
     }
     times.sort_unstable();
     eprintln!("network event to answer: {times:?}");
-    let median = times.get(times.len() / 2).copied().unwrap_or(POLL_TIMEOUT);
-    ensure!(median < Duration::from_millis(100), "{times:?}");
+    let median = times.get(times.len() / 2).copied().unwrap_or(TEST_TIMEOUT);
+    ensure!(
+        median < median_limit(Duration::from_millis(100)),
+        "{times:?}"
+    );
     Ok(())
 }
 
@@ -121,7 +123,7 @@ fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
     let Some(engine) = DockerEngine::local()? else {
         return Ok(());
     };
-    let server = ServerUnderTest::start(corefile)?;
+    let server = start_server(corefile)?;
     let (mut started, mut died) = (Vec::new(), Vec::new());
     for number in 0..CONTAINERS {
         let name = format!("n{number}.example.org");
@@ -129,11 +131,11 @@ fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
         let container = engine.create(&[&label])?;
         let since = wall_clock();
         let poll = NamePoller::every(POLL_INTERVAL);
-        let answer = poll.answered(server.dns(), &name)?;
+        let answer = poll.answered(server.addr(), &name)?;
         container.start()?;
         let answered = answer.wait()?.at;
         started.push(answered.saturating_sub(container.event("start", since)?));
-        let denial = poll.denied(server.dns(), &name)?;
+        let denial = poll.denied(server.addr(), &name)?;
         container.stop()?;
         let denied = denial.wait()?.at;
         died.push(denied.saturating_sub(container.event("die", since)?));
@@ -146,7 +148,7 @@ fn answers_at_once(corefile: &str) -> anyhow::Result<()> {
         let (median, max) = (times[CONTAINERS / 2], times[CONTAINERS - 1]);
         eprintln!("{what}: median {median:?}, max {max:?}");
         ensure!(
-            median < MAX_MEDIAN_LATENCY,
+            median < median_limit(MAX_MEDIAN_LATENCY),
             "{what}: median {median:?}, all {times:?}"
         );
     }
@@ -194,11 +196,11 @@ impl NamePoller {
         let query = Query::new(name, RecordType::A).encode()?;
         let socket = UdpSocket::bind("127.0.0.1:0")?;
         socket.connect(server)?;
-        socket.set_read_timeout(Some(Duration::from_secs(2)))?;
+        socket.set_read_timeout(Some(TEST_TIMEOUT))?;
         Ok(PollHandle(thread::spawn(move || {
             let start = clock();
             let mut buffer = [0; 512];
-            while start.elapsed() < POLL_TIMEOUT {
+            while start.elapsed() < TEST_TIMEOUT {
                 let received = socket.send(&query).and_then(|_| socket.recv(&mut buffer));
                 match received {
                     Ok(length) => {

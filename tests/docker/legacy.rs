@@ -7,12 +7,12 @@ use portolan_testkit::process::ProcessBuilder;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
-use super::server::ServerUnderTest;
+use super::server::launch_server;
 use crate::support::portolan;
 
 /// A short version of Joyride 2's Corefile that returns NXDOMAIN for unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     bind 127.0.0.1
     hosts hosts.d/hosts {
         fallthrough
@@ -21,7 +21,7 @@ const COREFILE: &str = "\
         host_ip 192.168.16.61
         unknown_action nxdomain
     }
-    health 127.0.0.1:HEALTH_PORT
+    health 127.0.0.1:@health
 }
 ";
 
@@ -39,11 +39,11 @@ fn hosts_directory_variable_reads_every_file() -> anyhow::Result<()> {
     let directory = TempDir::new()?;
     let engine = FakeEngine::start(&directory)?;
     let launch = || with_hosts(portolan().env("DOCKER_HOST", &engine.host()));
-    let today = ServerUnderTest::launch(launch(), COREFILE)?;
+    let today = launch_server(launch(), COREFILE)?;
     today.await_addresses("named.example", &["192.0.2.1"])?;
     today.await_rcode("static.example", ResponseCode::NXDomain)?;
 
-    let before = ServerUnderTest::launch(launch().env("HOSTS_DIRECTORY", "hosts.d"), COREFILE)?;
+    let before = launch_server(launch().env("HOSTS_DIRECTORY", "hosts.d"), COREFILE)?;
     before.await_addresses("named.example", &["192.0.2.1"])?;
     before.await_addresses("static.example", &["192.0.2.2"])?;
     for name in ["hidden.example", "backup.example"] {
@@ -62,9 +62,9 @@ fn the_host_has_a_name_of_its_own() -> anyhow::Result<()> {
             .env("JOYRIDE_HOSTNAME", "nas.example")
             .env("JOYRIDE_HOSTNAME_DNS_ENTRY", entry)
     };
-    let with = ServerUnderTest::launch(launch("true"), COREFILE)?;
+    let with = launch_server(launch("true"), COREFILE)?;
     with.await_host("nas.example")?;
-    let without = ServerUnderTest::launch(launch("false"), COREFILE)?;
+    let without = launch_server(launch("false"), COREFILE)?;
     without.await_rcode("nas.example", ResponseCode::NXDomain)?;
     Ok(())
 }
@@ -77,7 +77,7 @@ fn labels_have_spaces_between_names_and_underscores_in_them() -> anyhow::Result<
     engine
         .control()
         .run(FakeContainer::new("c1", "joyride.host.name", names));
-    let server = ServerUnderTest::launch(portolan().env("DOCKER_HOST", &engine.host()), COREFILE)?;
+    let server = launch_server(portolan().env("DOCKER_HOST", &engine.host()), COREFILE)?;
     for name in names.split(' ') {
         server.await_host(name)?;
     }
@@ -98,19 +98,15 @@ fn environment_enables_query_and_debug_logging() -> anyhow::Result<()> {
             .env("DOCKER_HOST", &engine.host())
             .env("JOYRIDE_LOG_QUERIES", value)
             .env("JOYRIDE_LOG_DEBUG", value);
-        let server = ServerUnderTest::launch(launch, COREFILE)?;
+        let server = launch_server(launch, COREFILE)?;
         server.await_rcode("asked.example", ResponseCode::NXDomain)?;
         server.await_host("found.example")?;
         if expected {
-            server.process().wait_for_line("asked.example")?;
-            server.process().wait_for_line("\"level\":\"DEBUG\"")?;
+            server.process.wait_for_line("asked.example")?;
+            server.process.wait_for_line("\"level\":\"DEBUG\"")?;
         } else {
-            ensure!(
-                server.count_lines("asked.example") == 0,
-                "{}",
-                server.output()
-            );
-            ensure!(server.count_lines("DEBUG") == 0, "{}", server.output());
+            ensure!(server.count("asked.example") == 0, "{}", server.output());
+            ensure!(server.count("DEBUG") == 0, "{}", server.output());
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ use anyhow::ensure;
 use portolan_testkit::netns;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::netns::VirtualNetwork;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::dockerd::Dockerd;
 use super::engine::DockerEngine;
@@ -92,7 +92,7 @@ impl SimulatedHost {
             let state = self.inspect(container, "{{.State.Health.Status}}").ok()?;
             (state == "healthy").then_some(())
         };
-        let healthy = (0..3).find_map(|_| wait_for(is_healthy));
+        let healthy = eventually(is_healthy);
         healthy.with_context(|| {
             let state = self.inspect(container, "{{json .State}}");
             let logs = self.engine().docker(&["logs", container]);
@@ -158,7 +158,7 @@ impl SimulatedLan {
         expected: &str,
     ) -> anyhow::Result<()> {
         let mut last = None;
-        let found = wait_for(|| {
+        let found = eventually(|| {
             let answer = self.short(server, name).ok()?;
             let is_right = answer == expected;
             last = Some(answer);

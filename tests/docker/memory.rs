@@ -10,16 +10,17 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::clock;
+use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::fake::container;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 
 /// A Corefile with the directives of a typical server.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKET
         host_ip 192.168.16.61
@@ -29,9 +30,9 @@ const COREFILE: &str = "\
     forward . 127.0.0.1:9
     cache 300
     errors
-    health :HEALTH_PORT
-    ready :READY_PORT
-    prometheus :METRICS_PORT
+    health :@health
+    ready :@ready
+    prometheus :@metrics
 }
 ";
 
@@ -40,18 +41,18 @@ const NAMES: usize = 1_000;
 
 /// A Corefile that reads names from the containers' environment variables.
 const VARIABLES: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKET
         host_ip 192.168.16.61
         names_of nginx-proxy
         fallthrough
     }
-    prometheus :METRICS_PORT
+    prometheus :@metrics
 }
 ";
 
-/// The time allowed for inspecting all containers, with a debug build on a busy machine.
+/// The time allowed for inspecting all containers, with a debug build.
 const INSPECTION_DEADLINE: Duration = Duration::from_secs(20);
 
 /// The maximum number of container secrets that may remain in freed memory.
@@ -70,7 +71,7 @@ fn a_thousand_names_stay_small() -> anyhow::Result<()> {
             .control()
             .put(container(&format!("c{number}"), &name));
     }
-    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", &engine.host()))?;
+    let server = start_server(&COREFILE.replace("SOCKET", &engine.host()))?;
     for number in 0..NAMES {
         server.await_host(&format!("n{number}.example.org"))?;
     }
@@ -78,7 +79,7 @@ fn a_thousand_names_stay_small() -> anyhow::Result<()> {
     ensure!(status == 200, "/ready: {status}");
     let found = server.addresses("N999.example.org")?;
     ensure!(found == [HOST_IP], "{found:?}");
-    let resident = server.process().anonymous_kib()?;
+    let resident = server.process.anonymous_kib()?;
     eprintln!("{NAMES} names: {resident} KiB resident");
     ensure!(resident < ANONYMOUS_KIB, "{resident} KiB resident");
     Ok(())
@@ -95,14 +96,14 @@ fn variables_of_a_thousand_containers_are_read_soon_and_secrets_not_kept() -> an
         engine.control().put(container);
     }
     let start = clock();
-    let server = ServerUnderTest::start(&VARIABLES.replace("SOCKET", &engine.host()))?;
+    let server = start_server(&VARIABLES.replace("SOCKET", &engine.host()))?;
     for number in 0..NAMES {
         server.await_host(&format!("n{number}.example.org"))?;
     }
     let elapsed = start.elapsed();
-    let secrets = secrets_in_memory(server.process().pid())?;
+    let secrets = secrets_in_memory(server.process.pid())?;
     eprintln!("{NAMES} containers: {elapsed:?}, {secrets} secrets in memory");
-    ensure!(elapsed < INSPECTION_DEADLINE, "{elapsed:?}");
+    ensure!(elapsed < time_limit(INSPECTION_DEADLINE), "{elapsed:?}");
     ensure!(
         secrets <= MAX_LEFTOVER_SECRETS,
         "{secrets} secrets in memory"

@@ -6,20 +6,22 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::clock;
+use portolan_testkit::wait::time_limit;
 
 use super::engine::DockerEngine;
 use super::engine::TestContainer;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
 use super::server::addresses;
 use super::server::ensure_no_data;
+use super::server::start_server;
 use super::upstream::OUTSIDE;
 use super::upstream::PublicUpstream;
 use super::upstream::WWW;
+use crate::server::TestServer;
 
 /// The Corefile, with placeholders for the ports and the upstream.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     # Custom docker-cluster plugin
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
@@ -42,10 +44,10 @@ const COREFILE: &str = "\
     errors
 
     # Health check endpoint
-    health :HEALTH_PORT
+    health :@health
 
     # Prometheus metrics
-    prometheus :METRICS_PORT
+    prometheus :@metrics
 
     # Cache responses
     cache 300
@@ -56,7 +58,7 @@ const COREFILE: &str = "\
 struct SingleNodeFixture {
     /// The container with the names `app.ilude.com` and `api.ilude.com`.
     app: TestContainer,
-    server: ServerUnderTest,
+    server: TestServer,
     upstream: PublicUpstream,
 }
 
@@ -70,7 +72,7 @@ impl SingleNodeFixture {
         let app = engine.run_labelled(&[("joyride.host.name", "app.ilude.com,api.ilude.com")])?;
         let upstream = PublicUpstream::start()?;
         let corefile = COREFILE.replace("UPSTREAM", &upstream.addr().to_string());
-        let server = ServerUnderTest::start(&corefile)?;
+        let server = start_server(&corefile)?;
         server.await_host("app.ilude.com")?;
         Ok(Some(Self {
             app,
@@ -141,7 +143,7 @@ fn other_names_of_the_zone_come_from_the_upstream() -> anyhow::Result<()> {
     ensure!(asked == 1, "the upstream was asked {asked} times, not once");
     let (status, body) = server.health()?;
     ensure!((status, body.as_str()) == (200, "OK"), "{status} {body}");
-    let hits = server.metric("coredns_cache_hits_total", &["type=\"success\""])?;
+    let hits = server.metric_with("coredns_cache_hits_total", &["type=\"success\""])?;
     ensure!(hits >= 1.0, "{hits} cache hits");
     Ok(())
 }
@@ -161,7 +163,7 @@ fn a_removed_container_lingers_and_then_is_forwarded_timing() -> anyhow::Result<
     let linger = Duration::from_secs(5);
     ensure!(gone >= linger, "gone after {gone:?}");
     ensure!(
-        gone < removed + linger + Duration::from_secs(1),
+        gone < removed + linger + time_limit(Duration::from_secs(1)),
         "gone after {gone:?}"
     );
     fixture

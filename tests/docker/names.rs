@@ -9,7 +9,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
@@ -19,13 +19,15 @@ use super::fake::FakeEngine;
 use super::network::DockerNetwork;
 use super::project::ComposeProject;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
 use super::server::ensure_no_data;
+use super::server::launch_server;
+use super::server::start_server;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// A Corefile with name patterns that apply only to this test's containers.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     hosts {
         192.0.2.80 nas.lan
         fallthrough
@@ -120,8 +122,8 @@ fn recreated_container_keeps_its_name_without_a_gap() -> anyhow::Result<()> {
     }
     ensure!(recreated.wait()?.success(), "docker-compose up");
     server.await_host(&name)?;
-    let started = server.count_lines("started with hostnames");
-    let of_this = server.count_lines(&format!("[{name}]"));
+    let started = server.count("started with hostnames");
+    let of_this = server.count(&format!("[{name}]"));
     ensure!(started > 1 && of_this >= started, "{}", server.output());
     Ok(())
 }
@@ -196,9 +198,9 @@ fn name_collision_between_projects_is_logged_if_addresses_differ() -> anyhow::Re
     let (shop, blog) = (shop.address(&network)?, blog.address(&network)?);
     own.await_addresses("both.lan", &[&shop, &blog])?;
     let warning = "write names {service}.{project}.lan";
-    wait_for(|| (own.count_lines(warning) == 1).then_some(())).context("no warning")?;
+    eventually(|| (own.count(warning) == 1).then_some(())).context("no warning")?;
     // This server started first, so it has already seen both containers.
-    ensure!(on_host.count_lines(warning) == 0, "{}", on_host.output());
+    ensure!(on_host.count(warning) == 0, "{}", on_host.output());
     Ok(())
 }
 
@@ -282,7 +284,7 @@ fn names_for_other_proxies_are_read_if_enabled() -> anyhow::Result<()> {
     }
     let _caddy = engine.run_labelled(&[("caddy", "https://site.lan:8443 {$X}")])?;
     server.await_host("site.lan")?;
-    ensure!(server.count_lines("has variables that cannot be used, ignoring: VIRTUAL_HOST = ") > 0);
+    ensure!(server.count("has variables that cannot be used, ignoring: VIRTUAL_HOST = ") > 0);
     let _off = engine.run(&["--env=VIRTUAL_HOST=off.lan", "--label=portolan.names=off"])?;
     let rule = ("traefik.http.routers.r.rule", "Host(`rule.lan`)");
     let _rule = engine.run_labelled(&[rule])?;
@@ -344,8 +346,8 @@ fn name_collision_between_projects_on_two_hosts_is_logged() -> anyhow::Result<()
             .with("com.docker.compose.project", project);
         service.name = format!("{project}-db-1");
         engine.control().put(service);
-        let server = ServerUnderTest::start(&format!(
-            ".:DNS_PORT {{\n docker-cluster {{\n docker_socket {}\n host_ip 192.168.16.{last}\n \
+        let server = start_server(&format!(
+            ".:@dns {{\n docker-cluster {{\n docker_socket {}\n host_ip 192.168.16.{last}\n \
              names {{service}}.lan\n cluster_enabled true\n cluster_bind_addr 127.0.0.1\n \
              cluster_port {port}\n cluster_seeds 127.0.0.1:{} 127.0.0.1:{}\n node_name {project}\n \
              }}\n}}\n",
@@ -361,23 +363,23 @@ fn name_collision_between_projects_on_two_hosts_is_logged() -> anyhow::Result<()
     ];
     for ((server, ..), warning) in members.iter().zip(warnings) {
         server.await_addresses("db.lan", &["192.168.16.61", "192.168.16.62"])?;
-        wait_for(|| (server.count_lines(warning) == 1).then_some(()))
+        eventually(|| (server.count(warning) == 1).then_some(()))
             .with_context(|| server.output())?;
         let remedy = "write names {service}.{project}.lan";
-        ensure!(server.count_lines(remedy) >= 1, "{}", server.output());
+        ensure!(server.count(remedy) >= 1, "{}", server.output());
     }
     Ok(())
 }
 
 /// Starts a server with `patterns`, restricted to this test's containers.
-pub(super) fn start(patterns: &str) -> anyhow::Result<ServerUnderTest> {
+pub(super) fn start(patterns: &str) -> anyhow::Result<TestServer> {
     launch(&COREFILE.replace("PATTERNS", patterns))
 }
 
 /// Starts a server with `corefile`, restricted to this test's containers.
-fn launch(corefile: &str) -> anyhow::Result<ServerUnderTest> {
+fn launch(corefile: &str) -> anyhow::Result<TestServer> {
     let corefile = corefile.replace("ONLY", &test_label());
-    ServerUnderTest::launch(
+    launch_server(
         portolan().file("externals/printer.yml", EXTERNALS),
         &corefile,
     )

@@ -6,20 +6,21 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::server::ServerUnderTest;
 use super::server::addresses;
+use super::server::launch_server;
 use super::upstream::OUTSIDE;
 use super::upstream::PublicUpstream;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// A Corefile with a hosts file, Docker and an upstream.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     hosts hosts.d/hosts {
         fallthrough
     }
@@ -30,8 +31,8 @@ const COREFILE: &str = "\
         fallthrough
     }
     forward . UPSTREAM
-    ready :READY_PORT
-    health :HEALTH_PORT
+    ready :@ready
+    health :@health
 }
 ";
 
@@ -44,12 +45,9 @@ fn server_without_docker_answers_and_logs_the_error_once() -> anyhow::Result<()>
         let directory = TempDir::new()?;
         let socket = format!("unix://{}/docker.sock", directory.path().display());
         let (server, _upstream) = start(&socket, in_environment)?;
-        server.process().wait_for_line(CONNECT_ERROR)?;
+        server.process.wait_for_line(CONNECT_ERROR)?;
         let is_ready = || server.ready().is_ok_and(|(status, _)| status == 200);
-        ensure!(
-            wait_for(|| is_ready().then_some(())).is_some(),
-            "never ready"
-        );
+        ensure!(eventually(is_ready), "never ready");
         let (status, _) = server.health()?;
         ensure!(status == 200, "/health: {status}");
         server.await_addresses("nas.example.org", &["192.0.2.10"])?;
@@ -62,7 +60,7 @@ fn server_without_docker_answers_and_logs_the_error_once() -> anyhow::Result<()>
         }
         // Wait for several connection attempts.
         pause(Duration::from_millis(3_500));
-        let lines = server.count_lines("Docker daemon");
+        let lines = server.count("Docker daemon");
         ensure!(lines == 1, "said {lines} times:\n{}", server.output());
     }
     Ok(())
@@ -77,7 +75,7 @@ fn names_appear_as_soon_as_docker_starts() -> anyhow::Result<()> {
     ] {
         let path = directory.path().join(socket);
         let (server, _upstream) = start(&format!("unix://{}", path.display()), false)?;
-        server.process().wait_for_line(CONNECT_ERROR)?;
+        server.process.wait_for_line(CONNECT_ERROR)?;
         server.await_addresses("app.example.org", &[&OUTSIDE.to_string()])?;
         if let Some(parent) = path.parent() {
             std::fs::create_dir_all(parent)?;
@@ -86,7 +84,7 @@ fn names_appear_as_soon_as_docker_starts() -> anyhow::Result<()> {
         engine.control().run(container("c1", "app.example.org"));
         server.await_host("app.example.org")?;
         ensure!(
-            server.count_lines(CONNECT_ERROR) == 1,
+            server.count(CONNECT_ERROR) == 1,
             "{case}:\n{}",
             server.output()
         );
@@ -96,7 +94,7 @@ fn names_appear_as_soon_as_docker_starts() -> anyhow::Result<()> {
 
 /// Starts an upstream and a server that connects to Docker at `socket`, set either in `DOCKER_HOST`
 /// or in the Corefile.
-fn start(socket: &str, in_environment: bool) -> anyhow::Result<(ServerUnderTest, PublicUpstream)> {
+fn start(socket: &str, in_environment: bool) -> anyhow::Result<(TestServer, PublicUpstream)> {
     let upstream = PublicUpstream::start()?;
     let launch = portolan().file("hosts.d/hosts", "192.0.2.10 nas.example.org\n");
     let (launch, line) = if in_environment {
@@ -107,5 +105,5 @@ fn start(socket: &str, in_environment: bool) -> anyhow::Result<(ServerUnderTest,
     let corefile = COREFILE
         .replace("DOCKER_SOCKET", &line)
         .replace("UPSTREAM", &upstream.addr().to_string());
-    Ok((ServerUnderTest::launch(launch, &corefile)?, upstream))
+    Ok((launch_server(launch, &corefile)?, upstream))
 }

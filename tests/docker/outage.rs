@@ -9,7 +9,8 @@ use portolan_testkit::client::LoadGenerator;
 use portolan_testkit::client::LoadPlan;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
 use super::dockerd::Dockerd;
@@ -20,11 +21,12 @@ use super::engine::wall_clock;
 use super::fake::FakeEngine;
 use super::latency::NamePoller;
 use super::restart::points_to_host;
-use super::server::ServerUnderTest;
+use super::server::start_server;
+use crate::server::TestServer;
 
 /// A Corefile with a linger time of one second and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKET
         host_ip 192.168.16.61
@@ -32,7 +34,7 @@ const COREFILE: &str = "\
         linger 1s
         unknown_action nxdomain
     }
-    prometheus :METRICS_PORT
+    prometheus :@metrics
 }
 ";
 
@@ -54,14 +56,14 @@ fn continuous_readiness_fails_while_the_engine_is_down() -> anyhow::Result<()> {
     let socket = directory.path().join("docker.sock");
     let engine = FakeEngine::start_at(&socket)?;
     let start = |monitor: &str| {
-        let ready = format!("ready :READY_PORT {{\n monitor {monitor}\n }}\n prometheus");
+        let ready = format!("ready :@ready {{\n monitor {monitor}\n }}\n prometheus");
         let corefile = COREFILE.replace("SOCKET", &engine.host());
-        ServerUnderTest::start(&corefile.replace("prometheus", &ready))
+        start_server(&corefile.replace("prometheus", &ready))
     };
     let (monitored, other) = (start("continuously")?, start("until-ready")?);
-    let await_status = |server: &ServerUnderTest, expected: u16| {
+    let await_status = |server: &TestServer, expected: u16| {
         let is_so = || (server.ready().ok()?.0 == expected).then_some(());
-        wait_for(is_so).with_context(|| format!("not {expected}: {}", server.output()))
+        eventually(is_so).with_context(|| format!("not {expected}: {}", server.output()))
     };
     await_status(&monitored, 200)?;
     await_status(&other, 200)?;
@@ -102,11 +104,11 @@ fn engine_restart_that_stops_containers_loses_no_query_timing() -> anyhow::Resul
     let label = format!("--label={}=app.example.org", names_label());
     let _app = engine.run(&["--restart=always", "--stop-signal=KILL", &label])?;
     let corefile = COREFILE.replace("SOCKET", engine.host());
-    let server = ServerUnderTest::start(&corefile.replace("linger 1s", "linger 5s"))?;
+    let server = start_server(&corefile.replace("linger 1s", "linger 5s"))?;
     server.await_host("app.example.org")?;
 
     let plan = LoadPlan::new("app.example.org", 50, Duration::from_mins(1));
-    let load = LoadGenerator::start(server.dns(), &plan, points_to_host)?;
+    let load = LoadGenerator::start(server.addr(), &plan, points_to_host)?;
     let start = clock();
     dockerd.stop()?;
     dockerd.resume()?;
@@ -124,12 +126,12 @@ fn hung_engine_delays_no_query_timing() -> anyhow::Result<()> {
     };
     let engine = dockerd.engine();
     let _app = engine.run_named("app.example.org")?;
-    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", engine.host()))?;
+    let server = start_server(&COREFILE.replace("SOCKET", engine.host()))?;
     server.await_host("app.example.org")?;
 
     let plan = LoadPlan::new("app.example.org", 50, Duration::from_secs(3));
     dockerd.signal("STOP")?;
-    let report = LoadGenerator::start(server.dns(), &plan, points_to_host)?.wait();
+    let report = LoadGenerator::start(server.addr(), &plan, points_to_host)?.wait();
     dockerd.signal("CONT")?;
 
     report.ensure_all_correct(1)?;
@@ -151,13 +153,13 @@ fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>
     // The engine restarts this container only when the engine itself starts.
     let returns = engine.run(&["--restart=always", &label("returns.example.org")])?;
     returns.stop()?;
-    let server = ServerUnderTest::start(&COREFILE.replace("SOCKET", engine.host()))?;
+    let server = start_server(&COREFILE.replace("SOCKET", engine.host()))?;
     server.await_host("app.example.org")?;
     server.await_host("dies.example.org")?;
     server.await_rcode("returns.example.org", ResponseCode::NXDomain)?;
 
     let plan = LoadPlan::new("app.example.org", 50, time + Duration::from_mins(1));
-    let load = LoadGenerator::start(server.dns(), &plan, points_to_host)?;
+    let load = LoadGenerator::start(server.addr(), &plan, points_to_host)?;
     let dies_pid = dies.pid()?;
     match end {
         ShutdownMode::Stopped => dockerd.stop()?,
@@ -169,7 +171,7 @@ fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>
     server.await_host("dies.example.org")?;
 
     let since = wall_clock();
-    let poll = |name| NamePoller::every(Duration::from_millis(2)).answered(server.dns(), name);
+    let poll = |name| NamePoller::every(Duration::from_millis(2)).answered(server.addr(), name);
     let polls = [poll("late.example.org")?, poll("returns.example.org")?];
     dockerd.resume()?;
     dockerd.await_api()?;
@@ -178,14 +180,14 @@ fn run_outage(end: ShutdownMode, time: Duration) -> anyhow::Result<Vec<Duration>
     let mut times = Vec::new();
     for (container, poll) in [&late, &returns].into_iter().zip(polls) {
         let took = catch_up(container, since, back, poll.wait()?.at)?;
-        ensure!(took < CATCH_UP, "{took:?}\n{}", server.output());
+        ensure!(took < time_limit(CATCH_UP), "{took:?}\n{}", server.output());
         times.push(took);
     }
     server.await_rcode("dies.example.org", ResponseCode::NXDomain)?;
     load.stop().ensure_all_correct(1)?;
-    let lost = server.count_lines("lost connection to Docker daemon");
+    let lost = server.count("lost connection to Docker daemon");
     ensure!(lost == 1, "told {lost} times:\n{}", server.output());
-    let reconnects = server.metric("portolan_docker_reconnects_total", &[])?;
+    let reconnects = server.metric_with("portolan_docker_reconnects_total", &[])?;
     ensure!((reconnects - 1.0).abs() < 0.5, "{reconnects} reconnects");
     Ok(times)
 }

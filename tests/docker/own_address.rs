@@ -13,7 +13,7 @@ use super::names::start;
 use super::network::DockerNetwork;
 use super::network::NetworkedContainer;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -118,8 +118,8 @@ fn missing_container_address_is_logged_once() -> anyhow::Result<()> {
     // This simulates a macvlan network whose addresses come from DHCP.
     let leased = |id: &str| FakeContainer::new(id, "a", "b").in_network("lan", "");
     engine.control().put(leased("c1"));
-    let server = ServerUnderTest::start(&format!(
-        ".:DNS_PORT {{\n docker-cluster {{\n docker_socket {}\n host_ip {HOST_IP}\n \
+    let server = start_server(&format!(
+        ".:@dns {{\n docker-cluster {{\n docker_socket {}\n host_ip {HOST_IP}\n \
          names {{container}}.lan\n target container lan\n }}\n}}\n",
         engine.host()
     ))?;
@@ -130,7 +130,7 @@ fn missing_container_address_is_logged_once() -> anyhow::Result<()> {
     server.await_host("name-c1.lan")?;
     for id in ["c1", "c2"] {
         let warning = format!("knows no address of container name-{id},");
-        ensure!(server.count_lines(&warning) == 1, "{}", server.output());
+        ensure!(server.count(&warning) == 1, "{}", server.output());
     }
     Ok(())
 }

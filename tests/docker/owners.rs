@@ -10,12 +10,12 @@ use portolan_testkit::process::pause;
 
 use super::engine::DockerEngine;
 use super::engine::names_label;
-use super::server::ServerUnderTest;
 use super::server::addresses;
+use super::server::start_server;
 
 /// A Corefile with a linger time of one second and NXDOMAIN for unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
@@ -33,7 +33,7 @@ fn a_name_lives_until_the_last_of_its_containers() -> anyhow::Result<()> {
     };
     let first = engine.run_named("both.example.org")?;
     let second = engine.run_named("both.example.org, second.example.org")?;
-    let server = ServerUnderTest::start(COREFILE)?;
+    let server = start_server(COREFILE)?;
     server.await_host("both.example.org")?;
     server.await_host("second.example.org")?;
 
@@ -64,7 +64,7 @@ fn targets_of_several_containers_are_rotated() -> anyhow::Result<()> {
     };
     let first = run("192.0.2.1")?;
     let _second = run("192.0.2.2")?;
-    let server = ServerUnderTest::start(COREFILE)?;
+    let server = start_server(COREFILE)?;
     server.await_addresses("both.example.org", &["192.0.2.1", "192.0.2.2"])?;
 
     let mut leaders: BTreeSet<IpAddr> = BTreeSet::new();
@@ -86,7 +86,7 @@ fn container_that_returns_within_the_linger_time_keeps_its_name() -> anyhow::Res
         return Ok(());
     };
     let app = engine.run_named("app.example.org")?;
-    let server = ServerUnderTest::start(&COREFILE.replace("linger 1s", "linger 3s"))?;
+    let server = start_server(&COREFILE.replace("linger 1s", "linger 3s"))?;
     server.await_host("app.example.org")?;
     app.stop()?;
     app.start()?;

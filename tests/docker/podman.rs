@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use crate::console::fixture::EngineFixture;
 
@@ -29,9 +29,9 @@ fn names_follow_a_health_check_that_ends_after_its_event() -> anyhow::Result<()>
     ] {
         let before = inspections();
         control.begin_podman_check("c1");
-        wait_for(|| (inspections() > before).then_some(())).context("no inspection")?;
+        eventually(|| (inspections() > before).then_some(())).context("no inspection")?;
         control.end_podman_check("c1", result);
-        wait_for(|| (site.ports.address(APP).ok()? == expected).then_some(())).context(result)?;
+        eventually(|| (site.ports.address(APP).ok()? == expected).then_some(())).context(result)?;
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
@@ -204,7 +204,7 @@ fn field<'a>(status: &'a str, name: &str) -> anyhow::Result<&'a str> {
 /// Waits until `name` resolves to the `host_ip` of [`BLOCK`].
 fn await_host(server: &str, name: &str) -> anyhow::Result<()> {
     let server: SocketAddr = server.parse()?;
-    let found = wait_for(|| {
+    let found = eventually(|| {
         let response = DnsClient::udp(server).query(name, RecordType::A).ok()?;
         let expected: IpAddr = "192.0.2.1".parse().ok()?;
         (addresses(&response) == [expected]).then_some(())

@@ -12,11 +12,11 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 use crate::support::needs;
 
 /// HAProxy rules equivalent to those of the proxy image with `CONTAINERS=1` and `POST=0`.
@@ -46,7 +46,7 @@ backend engine
 
 /// A Corefile that reaches the engine only through the proxy.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket tcp://127.0.0.1:PROXY
         host_ip 192.168.16.61
@@ -85,7 +85,7 @@ impl SocketProxy {
             directory,
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        wait_for(|| TcpStream::connect(address).ok()).with_context(|| proxy.log())?;
+        eventually(|| TcpStream::connect(address).ok()).with_context(|| proxy.log())?;
         Ok(proxy)
     }
 
@@ -117,7 +117,7 @@ fn read_only_socket_proxy_is_sufficient() -> anyhow::Result<()> {
     };
     let listed = engine.run_named("listed.example.org")?;
     let proxy = SocketProxy::start()?;
-    let server = ServerUnderTest::start(&COREFILE.replace("PROXY", &proxy.port.to_string()))?;
+    let server = start_server(&COREFILE.replace("PROXY", &proxy.port.to_string()))?;
     server.await_host("listed.example.org")?;
     let started_later = engine.run_named("told.example.org")?;
     server.await_host("told.example.org")?;

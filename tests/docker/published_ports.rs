@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::engine::DockerEngine;
 use super::engine::IMAGE;
@@ -87,6 +87,6 @@ fn await_answer(address: &str) -> anyhow::Result<()> {
         "app.example.org",
     ]);
     let answer =
-        wait_for(|| (dig.output().ok()?.stdout.trim_ascii() == b"192.0.2.10").then_some(()));
+        eventually(|| (dig.output().ok()?.stdout.trim_ascii() == b"192.0.2.10").then_some(()));
     answer.with_context(|| format!("no answer from {address}"))
 }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::fake::container;
-use super::server::ServerUnderTest;
+use super::server::launch_server;
 use crate::support::portolan;
 
 /// The environment variable with the path to the first release's binary.
@@ -20,7 +20,7 @@ pub(super) const OLD_SERVER: &str = "PORTOLAN_OLD_MEMBER";
 
 /// A Corefile with names from labels. `MORE` is a placeholder for additional properties.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKET
         host_ip 192.168.16.61
@@ -98,7 +98,7 @@ fn record_requests(server: ProcessBuilder, more: &str) -> anyhow::Result<BTreeSe
     let control = engine.control();
     control.put(container("first", "first.example.org"));
     let corefile = COREFILE.replace("SOCKET", &engine.host());
-    let server = ServerUnderTest::launch(server, &corefile.replace("MORE", more))?;
+    let server = launch_server(server, &corefile.replace("MORE", more))?;
     server.await_host("first.example.org")?;
     control.run(FakeContainer::new("unnamed", "some.label", "x"));
     control.run(container("named", "named.example.org"));

@@ -12,12 +12,12 @@ use portolan_testkit::process::pause;
 use super::engine::DockerEngine;
 use super::engine::TestContainer;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 use super::upstream::PublicUpstream;
 
 /// A Corefile that forwards unknown names, which then resolve to a different address.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
@@ -82,11 +82,10 @@ fn under_load(
     };
     let app = engine.run_named("app.example.org")?;
     let upstream = PublicUpstream::start()?;
-    let server =
-        ServerUnderTest::start(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
+    let server = start_server(&COREFILE.replace("UPSTREAM", &upstream.addr().to_string()))?;
     server.await_host("app.example.org")?;
     let load = LoadGenerator::start(
-        server.dns(),
+        server.addr(),
         &LoadPlan::new("app.example.org", 50, duration),
         points_to_host,
     )?;

@@ -27,14 +27,14 @@ use portolan_testkit::upstream::UpstreamAction;
 use super::engine::DockerEngine;
 use super::engine::TestContainer;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
+use super::server::launch_server;
 use crate::dns::router::DnsmasqRouter;
 use crate::support::needs;
 use crate::support::portolan;
 
 /// A Corefile that forwards all names other than those of containers.
 const FORWARDS: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket unix:///var/run/docker.sock
         host_ip 192.168.16.61
@@ -51,7 +51,7 @@ const FORWARDS: &str = "\
 /// Joyride's default Corefile with other ports and paths. It drops queries for unknown names, so
 /// the router must query other servers in parallel.
 const JOYRIDE: &str = "\
-.:DNS_PORT {
+.:@dns {
     hosts hosts.d/hosts {
         fallthrough
     }
@@ -68,8 +68,8 @@ const JOYRIDE: &str = "\
         fallthrough
     }
     errors
-    health :HEALTH_PORT
-    prometheus :METRICS_PORT
+    health :@health
+    prometheus :@metrics
 }
 ";
 
@@ -140,7 +140,7 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
         .env("HOSTIP", &HOST_IP.to_string())
         .file("hosts.d/hosts", "")
         .file("external-enabled/none.yml", "");
-    let server = ServerUnderTest::launch(launch, &corefile)?;
+    let server = launch_server(launch, &corefile)?;
     for name in &names {
         server.await_host(name)?;
     }
@@ -150,7 +150,7 @@ fn under_restarts(corefile: &str, further: &[&str], delay: Duration) -> anyhow::
         .collect();
     let mut options: Vec<&str> = further.iter().map(String::as_str).collect();
     options.push("--cache-size=0");
-    let router = DnsmasqRouter::start(server.dns(), public.addr(), &options)?;
+    let router = DnsmasqRouter::start(server.addr(), public.addr(), &options)?;
 
     let (report, restarted) = restarting(&containers, || run_load(router.addr(), &names))?;
 

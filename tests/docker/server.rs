@@ -1,9 +1,7 @@
-//! The server under test, with its own ports and helpers to query it.
+//! Helpers that start a server for this test's containers and check its answers.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
 
 use anyhow::Context as _;
 use anyhow::ensure;
@@ -11,103 +9,38 @@ use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::exposition;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::engine::names_label;
-use crate::observe::http::get;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// The default address of container names.
 pub(super) const HOST_IP: Ipv4Addr = Ipv4Addr::new(192, 168, 16, 61);
 
-/// A running Portolan process with its DNS address and admin ports.
-#[derive(Debug)]
-pub(super) struct ServerUnderTest {
-    process: TestProcess,
-    dns: SocketAddr,
-    admin: AdminPorts,
+/// Starts a server that logs in JSON. In the Corefile, `NAMES_LABEL` is replaced with this test's
+/// name label.
+pub(super) fn start_server(corefile: &str) -> anyhow::Result<TestServer> {
+    launch_server(portolan(), corefile)
 }
 
-/// The ports of the `health`, `ready` and `prometheus` endpoints.
-#[derive(Clone, Copy, Debug)]
-struct AdminPorts {
-    health: u16,
-    ready: u16,
-    metrics: u16,
+/// Starts a server like [`start_server`], with the environment and files of `launch`.
+pub(super) fn launch_server(launch: ProcessBuilder, corefile: &str) -> anyhow::Result<TestServer> {
+    TestServer::launch(launch, &with_label(corefile))
 }
 
-impl ServerUnderTest {
-    /// Starts a server and waits until it listens. In the Corefile, `DNS_PORT`, `HEALTH_PORT`,
-    /// `READY_PORT` and `METRICS_PORT` are replaced with free ports, and `NAMES_LABEL` with this
-    /// test's name label.
-    pub(super) fn start(corefile: &str) -> anyhow::Result<Self> {
-        Self::launch(portolan(), corefile)
-    }
+/// Starts a server like [`start_server`], without waiting until it listens.
+pub(super) fn spawn_server(corefile: &str) -> anyhow::Result<TestServer> {
+    TestServer::spawn(portolan(), ServerPorts::choose(), &with_label(corefile))
+}
 
-    /// Starts a server like [`Self::start`], with the environment and files of `launch`.
-    pub(super) fn launch(launch: ProcessBuilder, corefile: &str) -> anyhow::Result<Self> {
-        let server = Self::spawn(launch, corefile)?;
-        wait_for(|| TcpStream::connect(server.dns).ok())
-            .with_context(|| format!("does not listen:\n{}", server.output()))?;
-        Ok(server)
-    }
+fn with_label(corefile: &str) -> String {
+    corefile.replace("NAMES_LABEL", &names_label())
+}
 
-    /// Starts a server like [`Self::launch`], without waiting until it listens.
-    pub(super) fn spawn(launch: ProcessBuilder, corefile: &str) -> anyhow::Result<Self> {
-        let admin = AdminPorts {
-            health: free_port(),
-            ready: free_port(),
-            metrics: free_port(),
-        };
-        let dns = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-        let corefile = corefile
-            .replace("DNS_PORT", &dns.port().to_string())
-            .replace("HEALTH_PORT", &admin.health.to_string())
-            .replace("READY_PORT", &admin.ready.to_string())
-            .replace("METRICS_PORT", &admin.metrics.to_string())
-            .replace("NAMES_LABEL", &names_label());
-        let process = launch.corefile(&corefile).start()?;
-        Ok(Self {
-            process,
-            dns,
-            admin,
-        })
-    }
-
-    pub(super) fn process(&self) -> &TestProcess {
-        &self.process
-    }
-
-    pub(super) fn dns(&self) -> SocketAddr {
-        self.dns
-    }
-
-    /// Returns a UDP client.
-    pub(super) fn udp(&self) -> DnsClient {
-        DnsClient::udp(self.dns)
-    }
-
-    /// Returns a TCP client.
-    pub(super) fn tcp(&self) -> DnsClient {
-        DnsClient::tcp(self.dns)
-    }
-
-    /// Returns the server's output so far.
-    pub(super) fn output(&self) -> String {
-        self.process.lines().join("\n")
-    }
-
-    /// Counts the output lines that contain `text`.
-    pub(super) fn count_lines(&self, text: &str) -> usize {
-        let lines = self.process.lines();
-        lines.iter().filter(|line| line.contains(text)).count()
-    }
-
+impl TestServer {
     /// Returns the sorted IPv4 addresses of `name`, or none if the rcode is not NOERROR.
     pub(super) fn addresses(&self, name: &str) -> anyhow::Result<Vec<IpAddr>> {
         let response = self.udp().query(name, RecordType::A)?;
@@ -122,17 +55,12 @@ impl ServerUnderTest {
     /// Waits until `name` resolves to `expected`.
     pub(super) fn await_addresses(&self, name: &str, expected: &[&str]) -> anyhow::Result<()> {
         let expected = ips(expected)?;
-        let mut last = None;
-        let found = wait_for(|| {
-            let answer = self.addresses(name);
-            let is_there = answer.as_ref().is_ok_and(|found| *found == expected);
-            last = Some(answer);
-            is_there.then_some(())
-        });
-        found.with_context(|| {
-            let output = self.output();
-            format!("{name}: expected {expected:?}, last answer {last:?}\n{output}")
+        eventually(|| {
+            let found = self.addresses(name)?;
+            ensure!(found == expected, "{name}: {found:?}, not {expected:?}");
+            Ok(())
         })
+        .with_context(|| self.output())
     }
 
     /// Waits until `name` resolves to `HOST_IP`.
@@ -142,38 +70,12 @@ impl ServerUnderTest {
 
     /// Waits until a query for `name` gets the rcode `expected` and no answer records.
     pub(super) fn await_rcode(&self, name: &str, expected: ResponseCode) -> anyhow::Result<()> {
-        let found = wait_for(|| {
+        let found = eventually(|| {
             let response = self.udp().query(name, RecordType::A).ok()?;
             let code = response.metadata.response_code;
             (code == expected && response.answers.is_empty()).then_some(())
         });
         found.with_context(|| format!("{name} is not answered {expected}\n{}", self.output()))
-    }
-
-    /// Returns the status and body of `/health`.
-    pub(super) fn health(&self) -> anyhow::Result<(u16, String)> {
-        get(self.admin.health, "/health")
-    }
-
-    pub(super) fn health_port(&self) -> u16 {
-        self.admin.health
-    }
-
-    /// Returns the status and body of `/ready`.
-    pub(super) fn ready(&self) -> anyhow::Result<(u16, String)> {
-        get(self.admin.ready, "/ready")
-    }
-
-    /// Returns the body of `/metrics`.
-    pub(super) fn metrics(&self) -> anyhow::Result<String> {
-        let (status, body) = get(self.admin.metrics, "/metrics")?;
-        ensure!(status == 200, "/metrics: {status}");
-        Ok(body)
-    }
-
-    /// Returns the sum of the series of a metric that have all of `labels`.
-    pub(super) fn metric(&self, name: &str, labels: &[&str]) -> anyhow::Result<f64> {
-        exposition::sum(&self.metrics()?, name, labels)
     }
 }
 

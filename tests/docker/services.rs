@@ -6,14 +6,15 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeService;
 use portolan_testkit::process::free_port;
+use portolan_testkit::wait::eventually;
 
 use super::fake::FakeEngine;
-use super::server::ServerUnderTest;
+use super::server::start_server;
 use crate::observe::explain::await_explanation;
 use crate::observe::explain::fetch_explanation;
 use crate::observe::http::get;
-use crate::publish::fixture::eventually;
 use crate::publish::mock::MockProviders;
+use crate::server::TestServer;
 
 const LABEL: &str = "coredns.host.name";
 
@@ -97,9 +98,9 @@ fn names_follow_tasks_and_labels() -> anyhow::Result<()> {
     control.remove_service("app");
     server.await_addresses("new.example.org", &[])?;
     server
-        .process()
+        .process
         .wait_for_line("service app stopped, removed hostnames: [new.example.org]")?;
-    ensure!(server.count_lines("service app has labels that cannot be used") == 1);
+    ensure!(server.count("service app has labels that cannot be used") == 1);
     Ok(())
 }
 
@@ -149,13 +150,13 @@ fn explain_and_records_name_the_service() -> anyhow::Result<()> {
         ),
     ] {
         await_explanation(
-            server.health_port(),
+            server.ports.health,
             &format!("name={name}.example.org"),
             cause,
             sentences,
         )?;
     }
-    let (_, records) = get(server.health_port(), "/api/v1/records")?;
+    let (_, records) = get(server.ports.health, "/api/v1/records")?;
     ensure!(records.contains(r#""kind":"service""#), "{records}");
     Ok(())
 }
@@ -170,11 +171,11 @@ fn a_worker_names_its_tasks_and_services_while_it_is_promoted() -> anyhow::Resul
     control.refuse_swarm(Some(WORKER));
     let server = start(&engine, "names {service}.{project}.example.org", "")?;
     server.await_host("api.web.example.org")?;
-    server.process().wait_for_line("no swarm manager")?;
+    server.process.wait_for_line("no swarm manager")?;
     ensure!(server.addresses(APP)?.is_empty());
     control.refuse_swarm(None);
     server.await_host(APP)?;
-    ensure!(server.count_lines("no swarm manager") == 1);
+    ensure!(server.count("no swarm manager") == 1);
     control.refuse_swarm(Some(WORKER));
     server.await_addresses(APP, &[])
 }
@@ -192,9 +193,9 @@ fn names_stay_while_a_manager_cannot_list_services() -> anyhow::Result<()> {
         server.await_host(APP)?;
     }
     server
-        .process()
+        .process
         .wait_for_line("let the proxy pass /services")?;
-    ensure!(server.count_lines("cannot list the services") == 2);
+    ensure!(server.count("cannot list the services") == 2);
     engine.end();
     control.remove_service("app");
     control.refuse_swarm(None);
@@ -235,7 +236,7 @@ fn a_changed_check_replaces_the_one_before() -> anyhow::Result<()> {
     };
     control.deploy(FakeService::new("spare", LABEL, APP));
     control.deploy(checked(free_port()));
-    server.process().wait_for_line("target is down")?;
+    server.process.wait_for_line("target is down")?;
     server.await_host(APP)?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     control.deploy(checked(listener.local_addr()?.port()));
@@ -243,16 +244,12 @@ fn a_changed_check_replaces_the_one_before() -> anyhow::Result<()> {
 }
 
 /// Starts a server with `swarm` enabled and additional `properties` and `directives`.
-fn start(
-    engine: &FakeEngine,
-    properties: &str,
-    directives: &str,
-) -> anyhow::Result<ServerUnderTest> {
+fn start(engine: &FakeEngine, properties: &str, directives: &str) -> anyhow::Result<TestServer> {
     let socket = engine.property();
-    ServerUnderTest::start(&format!(
-        "example.org:DNS_PORT {{
+    start_server(&format!(
+        "example.org:@dns {{
             bind 127.0.0.1
-            health 127.0.0.1:HEALTH_PORT
+            health 127.0.0.1:@health
             docker-cluster {{
                 {socket}
                 swarm
@@ -289,9 +286,9 @@ fn await_lists(engine: &FakeEngine, count: usize) -> anyhow::Result<()> {
 }
 
 /// Waits until `explain` reports `cause` for `APP`.
-fn await_cause(server: &ServerUnderTest, cause: &str) -> anyhow::Result<()> {
+fn await_cause(server: &TestServer, cause: &str) -> anyhow::Result<()> {
     eventually(|| {
-        let (found, sentences) = fetch_explanation(server.health_port(), &format!("name={APP}"))?;
+        let (found, sentences) = fetch_explanation(server.ports.health, &format!("name={APP}"))?;
         ensure!(found == cause, "{found}: {sentences}");
         Ok(())
     })

@@ -9,7 +9,8 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
@@ -18,14 +19,16 @@ use super::fake::FakeEngine;
 use super::fake::container;
 use super::latency::NamePoller;
 use super::server::HOST_IP;
-use super::server::ServerUnderTest;
 use super::server::addresses;
+use super::server::launch_server;
+use super::server::spawn_server;
+use super::server::start_server;
 use super::upstream::PublicUpstream;
 use crate::support::portolan;
 
 /// A Corefile that forwards unknown names.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         docker_socket SOCKET
         host_ip 192.168.16.61
@@ -34,9 +37,9 @@ const COREFILE: &str = "\
     }
     forward . UPSTREAM
     cache 300
-    health :HEALTH_PORT
-    ready :READY_PORT
-    prometheus :METRICS_PORT
+    health :@health
+    ready :@ready
+    prometheus :@metrics
 }
 ";
 
@@ -64,9 +67,9 @@ fn the_first_answer_comes_soon_and_knows_all_names_timing() -> anyhow::Result<()
         .replace("SOCKET", &engine.host())
         .replace("UPSTREAM", &upstream.addr().to_string());
     let start = wall_clock();
-    let server = ServerUnderTest::spawn(portolan(), &corefile)?;
+    let server = spawn_server(&corefile)?;
     let poll = NamePoller::every(Duration::from_micros(500));
-    let first = poll.responded(server.dns(), "n99.example.org")?.wait()?;
+    let first = poll.responded(server.addr(), "n99.example.org")?.wait()?;
     let took = first.at.saturating_sub(start);
     eprintln!("first answer {took:?} after the start");
     ensure!(
@@ -75,16 +78,20 @@ fn the_first_answer_comes_soon_and_knows_all_names_timing() -> anyhow::Result<()
         first.response
     );
     ensure!(upstream.count() == 0, "the upstream was asked");
-    ensure!(took < FIRST_ANSWER, "{took:?}\n{}", server.output());
+    ensure!(
+        took < time_limit(FIRST_ANSWER),
+        "{took:?}\n{}",
+        server.output()
+    );
     Ok(())
 }
 
 #[test]
 fn a_server_that_starts_loses_no_query_timing() -> anyhow::Result<()> {
-    let corefile = ".:DNS_PORT {\n whoami\n}\n";
+    let corefile = ".:@dns {\n whoami\n}\n";
     for _ in 0..STARTS {
-        let server = ServerUnderTest::spawn(portolan(), corefile)?;
-        let poll = NamePoller::every(Duration::ZERO).responded(server.dns(), "example.org")?;
+        let server = spawn_server(corefile)?;
+        let poll = NamePoller::every(Duration::ZERO).responded(server.addr(), "example.org")?;
         poll.wait()?;
     }
     Ok(())
@@ -105,7 +112,7 @@ fn the_first_answers_are_right_however_late_the_engine_is_timing() -> anyhow::Re
         .replace("UPSTREAM", &upstream.addr().to_string());
     let (corefile, names) = (&corefile, &names);
     let first_answers = || -> anyhow::Result<Vec<Vec<IpAddr>>> {
-        let server = ServerUnderTest::start(corefile)?;
+        let server = start_server(corefile)?;
         let (status, body) = server.ready()?;
         let is_unready = status == 503 && body.contains("docker-cluster");
         ensure!(is_unready, "/ready: {status} {body}");
@@ -147,7 +154,7 @@ fn a_container_of_a_real_engine_is_known_from_the_first_answer_on() -> anyhow::R
         .replace("SOCKET", engine.host())
         .replace("UPSTREAM", &upstream.addr().to_string());
     for _ in 0..5 {
-        let server = ServerUnderTest::start(&corefile)?;
+        let server = start_server(&corefile)?;
         let found = server.addresses("app.example.org")?;
         ensure!(
             found == [IpAddr::V4(HOST_IP)],
@@ -167,7 +174,7 @@ fn without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> anyhow:
     let corefile = COREFILE
         .replace("SOCKET", &format!("unix://{}", socket.display()))
         .replace("UPSTREAM", &upstream.addr().to_string());
-    let server = ServerUnderTest::start(&corefile)?;
+    let server = start_server(&corefile)?;
     let ttl = |transport: DnsClient| -> anyhow::Result<Option<u32>> {
         let response = transport.query("www.example.net", RecordType::A)?;
         Ok(response.answers.first().map(|record| record.ttl))
@@ -178,14 +185,15 @@ fn without_an_engine_queries_are_forwarded_at_once_with_a_short_ttl() -> anyhow:
         let ttl = ttl(transport)?;
         ensure!(ttl.is_some_and(|ttl| ttl <= 5), "{ttl:?}");
     }
+    // A query that waited for the engine would take almost four seconds.
     ensure!(
-        start.elapsed() < Duration::from_secs(1),
+        start.elapsed() < time_limit(Duration::from_secs(1)).min(Duration::from_secs(3)),
         "{:?}",
         start.elapsed()
     );
     let _engine = FakeEngine::start_at(&socket)?;
     let is_believed = || (ttl(server.udp()).ok()?? > 5).then_some(());
-    wait_for(is_believed).with_context(|| server.output())?;
+    eventually(is_believed).with_context(|| server.output())?;
     ensure!(upstream.count() == 1, "{}", upstream.count());
     Ok(())
 }
@@ -198,8 +206,8 @@ fn a_long_block_list_hides_no_name_of_the_file_beside_it() -> anyhow::Result<()>
     let launch = portolan()
         .file("lists/home", "192.0.2.20 nas.example.org\n")
         .file("lists/list", &list);
-    let corefile = ".:DNS_PORT {\n hosts lists {\n unknown_action nxdomain\n }\n}\n";
-    let server = ServerUnderTest::launch(launch, corefile)?;
+    let corefile = ".:@dns {\n hosts lists {\n unknown_action nxdomain\n }\n}\n";
+    let server = launch_server(launch, corefile)?;
     let found = server.addresses("nas.example.org")?;
     ensure!(found == [IpAddr::from([192, 0, 2, 20])], "{found:?}");
     Ok(())

@@ -1,13 +1,12 @@
 //! Tests with a swarm of three real engines and a cluster of servers, one on each node.
 
 use std::env;
-use std::time::Duration;
 
+use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::engine::IMAGE;
@@ -15,9 +14,6 @@ use super::machine::SimulatedHost;
 use super::machine::SimulatedLan;
 use super::requests::OLD_SERVER;
 use crate::support::portolan;
-
-/// The time allowed for Swarm to start a task and for a server to list it.
-const TASK_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]
 fn service_name_resolves_on_all_nodes_and_follows_its_tasks() -> anyhow::Result<()> {
@@ -142,22 +138,23 @@ fn await_everywhere(
     nodes: &[&SimulatedHost],
 ) -> anyhow::Result<()> {
     let expected: Vec<&str> = nodes.iter().map(|node| node.address()).collect();
-    let start = clock();
     for server in site.machines.iter().map(SimulatedHost::address) {
-        loop {
+        eventually(|| {
             let answer = site.short(server, name)?;
             let mut found: Vec<&str> = answer.lines().collect();
             found.sort_unstable();
-            if found == expected {
-                break;
-            }
             ensure!(
-                start.elapsed() < TASK_TIMEOUT,
-                "{name} at {server}: {found:?}, not {expected:?}\n{:?}",
-                docker(&site.machines[0], "service ps --no-trunc web agent")
+                found == expected,
+                "{name} at {server}: {found:?}, not {expected:?}"
             );
-            pause(Duration::from_millis(100));
-        }
+            Ok(())
+        })
+        .with_context(|| {
+            format!(
+                "{:?}",
+                docker(&site.machines[0], "service ps --no-trunc web agent")
+            )
+        })?;
     }
     Ok(())
 }

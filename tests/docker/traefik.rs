@@ -7,12 +7,12 @@ use portolan_testkit::docker::FakeContainer;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
-use super::server::ServerUnderTest;
+use super::server::launch_server;
 use crate::support::portolan;
 
 /// A Corefile with container labels followed by Traefik files.
 const COREFILE: &str = "\
-.:DNS_PORT {
+.:@dns {
     docker-cluster {
         host_ip 192.168.16.61
         unknown_action nxdomain
@@ -23,7 +23,7 @@ const COREFILE: &str = "\
         host_ip 192.168.16.62
         fallthrough
     }
-    prometheus :METRICS_PORT
+    prometheus :@metrics
 }
 ";
 
@@ -54,7 +54,7 @@ fn traefik_rules_in_labels_name_containers_if_enabled() -> anyhow::Result<()> {
     );
     for (property, expected) in [("traefik_labels", true), ("", false)] {
         let launch = portolan().env("DOCKER_SOCKET", &engine.host());
-        let server = ServerUnderTest::launch(launch, &COREFILE.replace("PROPERTY", property))?;
+        let server = launch_server(launch, &COREFILE.replace("PROPERTY", property))?;
         server.await_host("label.example.com")?;
         server.await_host("rule.example.com")?;
         if expected {
@@ -68,7 +68,7 @@ fn traefik_rules_in_labels_name_containers_if_enabled() -> anyhow::Result<()> {
     }
     // A container that starts later, and one that stops.
     let launch = portolan().env("DOCKER_SOCKET", &engine.host());
-    let server = ServerUnderTest::launch(
+    let server = launch_server(
         launch,
         &COREFILE.replace("PROPERTY", "traefik_labels\nlinger 0"),
     )?;
@@ -91,7 +91,7 @@ fn files_are_counted_as_joyride_counts_them() -> anyhow::Result<()> {
         .file("external-enabled/a.yml", file)
         .file("external-enabled/b.yml", "http: [\n");
     let corefile = COREFILE.replace("PROPERTY", "");
-    let server = ServerUnderTest::launch(launch, &corefile)?;
+    let server = launch_server(launch, &corefile)?;
     server.await_host("app.example.com")?;
     for qtype in [
         RecordType::A,
@@ -111,7 +111,7 @@ fn files_are_counted_as_joyride_counts_them() -> anyhow::Result<()> {
         (queries, &["result=\"success\"", "type=\"AAAA\""], 1.0),
         (queries, &["result=\"miss\"", "type=\"AAAA\""], 1.0),
     ] {
-        let found = server.metric(name, labels)?;
+        let found = server.metric_with(name, labels)?;
         ensure!((found - expected).abs() < 0.5, "{name} {labels:?}: {found}");
     }
     Ok(())

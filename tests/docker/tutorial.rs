@@ -18,7 +18,7 @@ use anyhow::ensure;
 use nix::sys::signal::Signal;
 use nix::sys::signal::killpg;
 use nix::unistd::Pid;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::machine::SimulatedHost;
@@ -125,7 +125,7 @@ impl<'a> HostShell<'a> {
             return self.run(step.commands).map(drop);
         };
         let mut last = Ok(String::new());
-        let matched = wait_for(|| {
+        let matched = eventually(|| {
             last = self.run(step.commands);
             contains_lines(last.as_ref().ok()?, expected).then_some(())
         });

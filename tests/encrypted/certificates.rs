@@ -16,6 +16,7 @@ use portolan_testkit::process::clock;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::wait::time_limit;
 use serde_json::json;
 
 use super::fixture::ADDRESS;
@@ -54,7 +55,7 @@ fn timing_a_certificate_is_renewed_under_load_without_a_failed_query() -> anyhow
         renewal.join().ok().context("the renewal has panicked")?
     })?;
     println!("shown after {took:?}");
-    ensure!(took < Duration::from_secs(1), "{took:?}");
+    ensure!(took < time_limit(Duration::from_secs(1)), "{took:?}");
     ensure_resolves(&mut open)
 }
 

@@ -8,7 +8,8 @@ use anyhow::ensure;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually_within;
 use serde_json::Value;
 use serde_json::json;
 
@@ -153,7 +154,7 @@ fn ensure_client_connects(
             .env("HOME", &directory)
             .start()?;
         // A browser is slow to start on a busy machine.
-        let visited = (0..6).find_map(|_| wait_for(|| page.accept().ok()));
+        let visited = eventually_within(2 * TEST_TIMEOUT, || page.accept().ok());
         visited
             .map(drop)
             .with_context(|| format!("{}\n{}", client.lines().join("\n"), fixture.site.output()))

@@ -5,8 +5,8 @@ use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
 
 use super::fixture::ADDRESS;
@@ -74,7 +74,7 @@ fn late_or_restarted_collector_receives_buffered_frames() -> anyhow::Result<()> 
                 .start()?;
             collector.wait_for_line("accepted new connection")?;
             let read = format!("dnstap-read {}/tap", collector.directory().display());
-            let is_there = wait_for(|| {
+            let is_there = eventually(|| {
                 // SIGHUP makes the collector flush its file.
                 collector.signal(Signal::SIGHUP).ok()?;
                 ensure_contains(&fixture.run(&read).ok()?, name).ok()

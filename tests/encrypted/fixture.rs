@@ -16,13 +16,13 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::ClientConnection;
 use tokio_rustls::rustls::RootCertStore;
@@ -30,8 +30,8 @@ use tokio_rustls::rustls::StreamOwned;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
-use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 
 /// The host name in the server's certificate.
 pub(super) const NAME: &str = "dns.example.org";
@@ -52,7 +52,7 @@ pub(super) type TlsClientStream = StreamOwned<ClientConnection, TcpStream>;
 /// `example.net` fall through; others are dropped.
 pub(super) struct EncryptedFixture {
     /// The server process and its ports for plain DNS and metrics.
-    pub(super) site: ServerFixture,
+    pub(super) site: TestServer,
     /// The port for TLS and QUIC.
     pub(super) tls: u16,
     pub(super) https: u16,
@@ -99,7 +99,7 @@ impl EncryptedFixture {
             }}"
         );
         let identity = authority.issue(&[NAME, "127.0.0.1"], CertificateValidity::Current)?;
-        let site = ServerFixture::start_with(&corefile, |launch, _| {
+        let site = TestServer::start_with(&corefile, |launch, _| {
             prepare(
                 launch
                     .file("ca.pem", authority.pem())
@@ -179,13 +179,13 @@ impl EncryptedFixture {
 
     /// Waits until the server presents a valid certificate for `name`.
     pub(super) fn await_certificate(&self, name: &str) -> anyhow::Result<()> {
-        let shown = wait_for(|| ensure_resolves(&mut self.connect(name).ok()?).ok());
+        let shown = eventually(|| ensure_resolves(&mut self.connect(name).ok()?).ok());
         shown.with_context(|| format!("none for {name}:\n{}", self.site.output()))
     }
 
     /// Waits until the sum of the matching `series` equals `value`.
     pub(super) fn await_metric(&self, series: &str, value: f64) -> anyhow::Result<()> {
-        let is_there = wait_for(|| (self.site.metric(series).ok()? == value).then_some(()));
+        let is_there = eventually(|| (self.site.metric(series).ok()? == value).then_some(()));
         is_there.with_context(|| format!("{series} is {:?}, not {value}", self.site.metric(series)))
     }
 }
@@ -204,7 +204,7 @@ pub(super) fn tcp(port: u16) -> anyhow::Result<TcpStream> {
 
 /// Waits until `port` accepts connections. The error includes the output of `process`.
 pub(super) fn await_port(process: &TestProcess, port: u16) -> anyhow::Result<()> {
-    wait_for(|| tcp(port).ok().map(drop)).with_context(|| process.lines().join("\n"))
+    eventually(|| tcp(port).ok().map(drop)).with_context(|| process.lines().join("\n"))
 }
 
 /// Wraps a stream in TLS. The handshake happens with the first message.

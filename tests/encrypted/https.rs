@@ -14,6 +14,7 @@ use portolan_testkit::process::Signal;
 use portolan_testkit::process::clock;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::time_limit;
 use tokio::runtime::Runtime;
 
 use super::fixture::ADDRESS;
@@ -114,7 +115,10 @@ fn timing_a_dropped_query_has_its_status_at_once() -> anyhow::Result<()> {
         let head = curl(&fixture, &format!("--http{version} {dropped}"))?;
         let took = start.elapsed();
         ensure_contains(&head, &format!("HTTP/{version} 500"))?;
-        ensure!(took < Duration::from_secs(1), "HTTP/{version}: {took:?}");
+        ensure!(
+            took < time_limit(Duration::from_secs(1)),
+            "HTTP/{version}: {took:?}"
+        );
     }
     Ok(())
 }

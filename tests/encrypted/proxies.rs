@@ -8,8 +8,8 @@ use anyhow::ensure;
 use hickory_proto::op::Message;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::wait::eventually;
 use tokio::net::UdpSocket;
 use tokio::runtime::Runtime;
 
@@ -189,7 +189,7 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
         beside.tls
     );
     let lent = || ensure_contains(&beside.run(&over_tls)?, ADDRESS);
-    wait_for(|| lent().ok()).map_or_else(lent, Ok)?;
+    eventually(|| lent().ok()).map_or_else(lent, Ok)?;
 
     let through_caddy = format!(
         "curl -sS -o response --cacert {root} --interface 127.0.0.77 \
@@ -200,7 +200,7 @@ fn timing_caddy_terminates_https_and_shares_its_certificate() -> anyhow::Result<
         let response = fs::read(behind.path("response")).context(output)?;
         ensure_contains(&Message::from_vec(&response)?.to_string(), "127.0.0.77")
     };
-    wait_for(|| passed().ok()).map_or_else(passed, Ok)
+    eventually(|| passed().ok()).map_or_else(passed, Ok)
 }
 
 /// Relays datagrams to `port`, prefixed with [`HEADER`], and relays the responses back. Returns

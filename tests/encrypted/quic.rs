@@ -8,8 +8,8 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::wait::eventually;
 use quinn::ClientConfig;
 use quinn::Connection;
 use quinn::ConnectionError;
@@ -27,7 +27,7 @@ use super::fixture::framed;
 use super::fixture::local;
 use super::fixture::query;
 use super::fixture::receive;
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 use crate::support::needs;
 
 #[test]
@@ -83,7 +83,7 @@ fn a_zone_is_transferred_over_quic_and_tls_and_not_over_https() -> anyhow::Resul
     let fixture = EncryptedFixture::start_with(TestAuthority::new()?, &directives, |launch| {
         launch.file("zone", zone)
     })?;
-    wait_for(|| {
+    eventually(|| {
         ensure_contains(
             &fixture.kdig("+tls example.com AXFR").ok()?,
             "20003 records",
@@ -108,7 +108,7 @@ fn wildcard_listener_responds_from_the_queried_address() -> anyhow::Result<()> {
     if !needs(&["kdig"]) {
         return Ok(());
     }
-    let site = ServerFixture::start("quic://.:@dns {\n tls self\n whoami\n}")?;
+    let site = TestServer::start("quic://.:@dns {\n tls self\n whoami\n}")?;
     let arguments = format!(
         "@127.0.0.5 -p {} -b 127.0.0.77 +quic +time=10 {WEB}",
         site.ports.dns

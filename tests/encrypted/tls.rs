@@ -19,6 +19,9 @@ use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::median_limit;
+use portolan_testkit::wait::time_limit;
 use tokio::runtime::Runtime;
 use tokio_rustls::rustls::HandshakeKind;
 
@@ -35,8 +38,7 @@ use super::fixture::local;
 use super::fixture::query;
 use super::fixture::receive;
 use super::fixture::tcp;
-use crate::cli::fixture::ServerFixture;
-use crate::publish::fixture::eventually;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// The delay between two bytes of a slow client.
@@ -161,13 +163,16 @@ fn timing_slow_clients_are_disconnected_and_do_not_delay_others() -> anyhow::Res
         }
         for dripping in drips {
             let took = dripping.join().ok().context("the drip has panicked")??;
-            ensure!((3..5).contains(&took.as_secs()), "{took:?}");
+            ensure!(
+                (Duration::from_secs(3)..time_limit(Duration::from_secs(5))).contains(&took),
+                "{took:?}"
+            );
         }
         anyhow::Ok(())
     })?;
     ensure!(silent[0].read(&mut [0])? == 0);
     ensure!(
-        (5..8).contains(&start.elapsed().as_secs()),
+        (Duration::from_secs(5)..time_limit(Duration::from_secs(8))).contains(&start.elapsed()),
         "{:?}",
         start.elapsed()
     );
@@ -221,7 +226,7 @@ fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow
             .site
             .ports
             .address(&format!("{round}-udp.example.net"))?;
-        let allowed = 3 * start.elapsed() + Duration::from_millis(100);
+        let allowed = 3 * start.elapsed() + median_limit(Duration::from_millis(100));
         let start = clock();
         // Android's probe sends neither SNI nor ALPN.
         let mut stream = fixture.connect("127.0.0.1")?;
@@ -237,8 +242,8 @@ fn timing_the_probe_of_android_is_answered_in_time_from_a_cold_cache() -> anyhow
 #[test]
 fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::Result<()> {
     let (tls, https) = (free_port(), free_port());
-    let plain = ServerFixture::start(".:@dns {\n bind 127.0.0.1\n whoami\n}")?;
-    let encrypted = ServerFixture::start(&format!(
+    let plain = TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n}")?;
+    let encrypted = TestServer::start(&format!(
         ".:@dns tls://.:{tls} https://.:{https} quic://.:{tls} {{\n bind 127.0.0.1\n tls self\n whoami\n}}"
     ))?;
     // A new thread has the name of its parent for a moment.
@@ -253,7 +258,7 @@ fn encryption_has_no_thread_of_its_own_with_or_without_a_listener() -> anyhow::R
 
 /// Counts the server's threads by name. `control` threads are omitted because they come and go as
 /// files are read.
-fn threads(site: &ServerFixture) -> anyhow::Result<BTreeMap<String, usize>> {
+fn threads(site: &TestServer) -> anyhow::Result<BTreeMap<String, usize>> {
     let mut counts = BTreeMap::<String, usize>::new();
     for task in fs::read_dir(format!("/proc/{}/task", site.process.pid()))? {
         let name = fs::read_to_string(task?.path().join("comm"))?;

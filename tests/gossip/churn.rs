@@ -7,8 +7,8 @@ use portolan_testkit::cluster::ContainerChurn;
 use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::FULL_EXCHANGE_WAIT;
 use super::fixture::on_hosts;
 use super::fixture::on_loopback;
@@ -28,7 +28,7 @@ fn stays_right(cluster: &mut TestCluster, changes: u32) -> anyhow::Result<()> {
     let all = cluster.all();
     let expected = cluster.expected(&all);
     let mut series = DurationSeries::default();
-    series.add(cluster.settle(&all, &expected, CONVERGENCE_TIMEOUT)?);
+    series.add(cluster.settle(&all, &expected, TEST_TIMEOUT)?);
     report(&format!("after {changes} changes"), &series);
     pause(FULL_EXCHANGE_WAIT);
     cluster.settle(&all, &expected, Duration::ZERO)?;

@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use anyhow::bail;
 use anyhow::ensure;
 use portolan_testkit::cluster::AnswerDiff;
 use portolan_testkit::cluster::ExpectedRecords;
@@ -16,14 +15,11 @@ use portolan_testkit::cluster::NodeHost;
 use portolan_testkit::cluster::NodeProbe;
 use portolan_testkit::cluster::ProbeReply;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
-use super::fixture::DETECTION_TIMEOUT;
 use super::fixture::binary;
 use crate::docker::engine::DockerEngine;
 use crate::docker::engine::IMAGE;
@@ -191,20 +187,15 @@ impl ContainerCluster {
                 .iter()
                 .for_each(|owner| wanted.add(name, host_ip(*owner)));
         }
-        let start = clock();
-        loop {
+        eventually(|| {
             let mut verdict = AnswerDiff::default();
             for number in at {
                 self.check_answers(*number, &wanted, &mut verdict)?;
             }
-            if verdict.is_match() {
-                return Ok(());
-            }
-            if start.elapsed() > DETECTION_TIMEOUT + CONVERGENCE_TIMEOUT {
-                bail!("{verdict}\n{}", self.logs());
-            }
-            pause(Duration::from_millis(50));
-        }
+            ensure!(verdict.is_match(), "{verdict}");
+            Ok(())
+        })
+        .with_context(|| self.logs())
     }
 
     /// Returns the last log lines of all nodes.
@@ -327,9 +318,9 @@ fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
             };
             (is_there("self") == 1 && is_there("alive") == 2).then_some(())
         };
-        wait_for(has_all).with_context(|| cluster.logs())?;
+        eventually(has_all).with_context(|| cluster.logs())?;
         // Every node returns the same address.
-        wait_for(|| reply_of(number)?.has_exactly(&shared).then_some(()))
+        eventually(|| reply_of(number)?.has_exactly(&shared).then_some(()))
             .with_context(|| cluster.logs())?;
     }
     // Stopping a node removes no names.
@@ -343,7 +334,7 @@ fn joyride_cluster_configuration_forms_a_cluster() -> anyhow::Result<()> {
     container.remove()?;
     for number in [1, 2] {
         let is_gone = || reply_of(number).is_none().then_some(());
-        wait_for(is_gone).with_context(|| cluster.logs())?;
+        eventually(is_gone).with_context(|| cluster.logs())?;
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Tests of how nodes discover each other without seeds.
 
 use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_hosts;
 
 /// Creates a cluster of `count` hosts without seeds.
@@ -35,10 +35,10 @@ fn two_clusters_merge_when_they_discover_each_other() -> anyhow::Result<()> {
         cluster.node_mut(number).start()?;
     }
     for half in [[0, 1], [2, 3]] {
-        cluster.settle(&half, &cluster.expected(&half), 2 * CONVERGENCE_TIMEOUT)?;
+        cluster.settle(&half, &cluster.expected(&half), TEST_TIMEOUT)?;
     }
     cluster.network()?.heal()?;
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&all), 2 * CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     Ok(())
 }

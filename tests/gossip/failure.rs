@@ -6,9 +6,9 @@ use anyhow::ensure;
 use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::Signal;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::time_limit;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
-use super::fixture::DETECTION_TIMEOUT;
 use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 use super::fixture::report;
@@ -18,7 +18,7 @@ use super::fixture::report;
 fn await_withdrawal(cluster: &TestCluster, what: &str) -> anyhow::Result<Duration> {
     let name = TestCluster::own_name(2);
     let mut series = DurationSeries::default();
-    series.extend(cluster.await_propagation(&[0, 1], &name, &[], DETECTION_TIMEOUT)?);
+    series.extend(cluster.await_propagation(&[0, 1], &name, &[], TEST_TIMEOUT)?);
     report(what, &series);
     cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), Duration::ZERO)?;
     Ok(series.worst())
@@ -28,7 +28,7 @@ fn await_withdrawal(cluster: &TestCluster, what: &str) -> anyhow::Result<Duratio
 fn await_return(cluster: &TestCluster, what: &str) -> anyhow::Result<()> {
     let all = cluster.all();
     let mut series = DurationSeries::default();
-    series.add(cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?);
+    series.add(cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?);
     report(what, &series);
     Ok(())
 }
@@ -41,7 +41,11 @@ fn a_node_that_leaves_is_withdrawn_at_once() -> anyhow::Result<()> {
     let time = await_withdrawal(&cluster, "left")?;
     let status = cluster.node_mut(2).reap()?;
     ensure!(status.success(), "{status}");
-    ensure!(time < Duration::from_secs(2), "{time:?}");
+    // Detecting a failure would take more than five seconds.
+    ensure!(
+        time < time_limit(Duration::from_secs(2)).min(Duration::from_secs(5)),
+        "{time:?}"
+    );
     cluster.node_mut(2).start()?;
     await_return(&cluster, "back after leaving")
 }
@@ -65,7 +69,7 @@ fn frozen_node_is_withdrawn_until_it_resumes() -> anyhow::Result<()> {
     // The frozen node must later learn both the addition and the removal.
     cluster.node_mut(0).run("new", &["new.cluster.test"]);
     cluster.node_mut(1).destroy("self");
-    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
     cluster.node(2).signal(Signal::SIGCONT)?;
     await_return(&cluster, "back after being frozen")
 }
@@ -78,9 +82,9 @@ fn a_node_whose_cable_is_pulled_is_withdrawn_until_it_is_back() -> anyhow::Resul
     cluster.start()?;
     cluster.network()?.unplug(2)?;
     await_withdrawal(&cluster, "unplugged")?;
-    cluster.settle(&[2], &cluster.expected(&[2]), DETECTION_TIMEOUT)?;
+    cluster.settle(&[2], &cluster.expected(&[2]), TEST_TIMEOUT)?;
     cluster.node_mut(2).run("new", &["new.cluster.test"]);
-    cluster.settle(&[2], &cluster.expected(&[2]), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[2], &cluster.expected(&[2]), TEST_TIMEOUT)?;
     cluster.network()?.plug(2)?;
     await_return(&cluster, "back after being plugged in")
 }

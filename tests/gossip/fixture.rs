@@ -11,12 +11,6 @@ use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
 
-/// The time allowed for a change to reach all nodes.
-pub(super) const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The time allowed until an unresponsive node is declared dead.
-pub(super) const DETECTION_TIMEOUT: Duration = Duration::from_secs(25);
-
 /// A wait that is longer than the interval between two full state exchanges.
 pub(super) const FULL_EXCHANGE_WAIT: Duration = Duration::from_secs(17);
 

@@ -10,8 +10,8 @@ use portolan_testkit::cluster::send_datagrams;
 use portolan_testkit::cluster::send_garbage;
 use portolan_testkit::cluster::send_kill_payloads;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
 /// The number of garbage datagrams to send.
@@ -30,9 +30,9 @@ fn ensure_unharmed(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()> 
     }
     let all = cluster.all();
     cluster.node_mut(0).run(name, &[name]);
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     cluster.node_mut(0).destroy(name);
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     for node in cluster.nodes() {
         let panics = node.lines().into_iter().find(|line| line.contains("panic"));
         ensure!(panics.is_none(), "{panics:?}");

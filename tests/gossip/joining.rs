@@ -9,9 +9,10 @@ use portolan_testkit::cluster::MemberEntry;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::TestNode;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 use super::fixture::report;
@@ -51,7 +52,7 @@ const MAX_STARTUP_TIME: Duration = Duration::from_millis(1_500);
 /// Waits until all nodes serve all names.
 fn await_all(cluster: &TestCluster) -> anyhow::Result<Duration> {
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&all), 2 * CONVERGENCE_TIMEOUT)
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)
 }
 
 #[test]
@@ -62,7 +63,7 @@ fn no_seed_has_to_be_first() -> anyhow::Result<()> {
             cluster.node_mut(number).start()?;
             cluster.node(number).await_ready()?;
             let there: Vec<usize> = order.into_iter().take(started).collect();
-            cluster.settle(&there, &cluster.expected(&there), 2 * CONVERGENCE_TIMEOUT)?;
+            cluster.settle(&there, &cluster.expected(&there), TEST_TIMEOUT)?;
             pause(Duration::from_secs(1));
         }
     }
@@ -100,7 +101,7 @@ fn seed_without_an_engine_still_works_as_a_seed() -> anyhow::Result<()> {
         cluster.node_mut(number).start()?;
     }
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&[1, 2]), 2 * CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&[1, 2]), TEST_TIMEOUT)?;
     cluster.node_mut(0).resume_engine()?;
     await_all(&cluster)?;
     // Losing an engine removes no names.
@@ -167,13 +168,17 @@ fn a_node_that_is_alone_does_not_wait_for_others() -> anyhow::Result<()> {
             &[0],
             &TestCluster::own_name(0),
             &[host_ip],
-            CONVERGENCE_TIMEOUT,
+            TEST_TIMEOUT,
         )?);
         cluster.node(0).await_ready()?;
         cluster.node_mut(0).stop()?;
     }
     report("alone, from start to answer", &series);
-    ensure!(series.median() < MAX_STARTUP_TIME, "{series}");
+    // A query that waited for other members would take almost four seconds.
+    ensure!(
+        series.median() < time_limit(MAX_STARTUP_TIME).min(Duration::from_secs(3)),
+        "{series}"
+    );
     Ok(())
 }
 
@@ -183,7 +188,7 @@ fn members_are_listed() -> anyhow::Result<()> {
     cluster.start()?;
     for node in cluster.nodes() {
         let lists_all = || lists_all(&cluster, &node.members().ok()?).then_some(());
-        wait_for(lists_all).with_context(|| node.show_members())?;
+        eventually(lists_all).with_context(|| node.show_members())?;
     }
     Ok(())
 }

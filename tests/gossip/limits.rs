@@ -10,9 +10,9 @@ use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::TestNode;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
 const LABEL: &str = "joyride.host.name";
@@ -31,7 +31,8 @@ fn answered(node: &TestNode, names: &[String]) -> anyhow::Result<usize> {
 /// Waits until a node resolves exactly `count` of `names`.
 fn await_answered(node: &TestNode, names: &[String], count: usize) -> anyhow::Result<()> {
     let is_so = || (answered(node, names).ok()? == count).then_some(());
-    wait_for(is_so).with_context(|| format!("{:?}\n{}", answered(node, names), node.show_members()))
+    eventually(is_so)
+        .with_context(|| format!("{:?}\n{}", answered(node, names), node.show_members()))
 }
 
 /// Reloads a node and checks that the new configuration was accepted.
@@ -43,7 +44,7 @@ fn reload(node: &TestNode) -> anyhow::Result<()> {
 /// Waits until `metric` is above zero at a node and `line` appears in its log.
 fn ensure_counted_and_logged(node: &TestNode, metric: &str, line: &str) -> anyhow::Result<()> {
     let counted = || (node.metric(metric, &[]).ok()? > 0.0).then_some(());
-    wait_for(counted).with_context(|| format!("{metric}\n{}", node.output()))?;
+    eventually(counted).with_context(|| format!("{metric}\n{}", node.output()))?;
     node.await_line(&[line]).map(drop)
 }
 
@@ -64,11 +65,11 @@ fn names_outside_the_zones_of_a_node_are_ignored_there() -> anyhow::Result<()> {
     let all = cluster.all();
     let expected = cluster.expected(&all);
     let mut within = cluster.expected(&all);
-    cluster.settle(&[0, 2], &expected, CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[0, 2], &expected, TEST_TIMEOUT)?;
     for name in ["out.example.org", "home.test.example.org"] {
         within.withdraw(name);
     }
-    cluster.settle(&[1], &within, CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[1], &within, TEST_TIMEOUT)?;
     ensure_counted_and_logged(
         cluster.node(1),
         "portolan_cluster_refused_records_total",
@@ -77,17 +78,17 @@ fn names_outside_the_zones_of_a_node_are_ignored_there() -> anyhow::Result<()> {
     // The allowed zones do not restrict a node's own names.
     cluster.node_mut(1).run("own", &["own.example.org"]);
     let owner = cluster.node(1).settings.host_ip;
-    cluster.await_propagation(&all, "own.example.org", &[owner], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&all, "own.example.org", &[owner], TEST_TIMEOUT)?;
     cluster.node_mut(1).destroy("own");
 
     // A reload widens the zones and narrows them again.
     let narrow = std::mem::replace(&mut cluster.node_mut(1).settings, settings);
     reload(cluster.node(1))?;
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     cluster.node_mut(1).settings = narrow;
     reload(cluster.node(1))?;
     within.track("own.example.org");
-    cluster.settle(&[1], &within, CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[1], &within, TEST_TIMEOUT)?;
     Ok(())
 }
 
@@ -183,23 +184,13 @@ fn loopback_addresses_are_served_only_by_their_own_node() -> anyhow::Result<()> 
     let mixed = mixed.with("portolan.target", "127.0.0.1 192.0.2.77");
     cluster.node(0).control().run(mixed);
     let (home, known) = (Ipv4Addr::LOCALHOST, Ipv4Addr::new(192, 0, 2, 77));
-    cluster.await_propagation(&[0], "local.cluster.test", &[home], CONVERGENCE_TIMEOUT)?;
-    cluster.await_propagation(
-        &[0],
-        "mixed.cluster.test",
-        &[home, known],
-        CONVERGENCE_TIMEOUT,
-    )?;
+    cluster.await_propagation(&[0], "local.cluster.test", &[home], TEST_TIMEOUT)?;
+    cluster.await_propagation(&[0], "mixed.cluster.test", &[home, known], TEST_TIMEOUT)?;
     // An invalid record does not suppress the container's valid one.
-    cluster.await_propagation(&[1, 2], "mixed.cluster.test", &[known], CONVERGENCE_TIMEOUT)?;
-    cluster.await_propagation(&[1, 2], "local.cluster.test", &[], CONVERGENCE_TIMEOUT)?;
-    cluster.await_propagation(
-        &[1],
-        &TestCluster::own_name(1),
-        &[home],
-        CONVERGENCE_TIMEOUT,
-    )?;
-    cluster.await_propagation(&[0, 2], &TestCluster::own_name(1), &[], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&[1, 2], "mixed.cluster.test", &[known], TEST_TIMEOUT)?;
+    cluster.await_propagation(&[1, 2], "local.cluster.test", &[], TEST_TIMEOUT)?;
+    cluster.await_propagation(&[1], &TestCluster::own_name(1), &[home], TEST_TIMEOUT)?;
+    cluster.await_propagation(&[0, 2], &TestCluster::own_name(1), &[], TEST_TIMEOUT)?;
     pause(Duration::from_secs(2));
     let replies = [0, 2].map(|number| cluster.node(number).query(&TestCluster::own_name(1)));
     for reply in replies {

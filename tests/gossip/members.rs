@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::on_loopback;
 use crate::cli::fixture::run;
@@ -22,7 +22,7 @@ fn await_second(cluster: &mut TestCluster, expected: (u64, bool)) -> anyhow::Res
         let shown = (second.records, second.served);
         (second.complete && shown == expected).then_some(())
     };
-    wait_for(is_right).with_context(|| node.show_members())
+    eventually(is_right).with_context(|| node.show_members())
 }
 
 #[test]

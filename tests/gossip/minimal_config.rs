@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 
 use portolan_testkit::cluster::NodeSettings;
 use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_hosts;
 
 /// The Corefile. `SEEDS` is replaced with the two other nodes, `NAME` with the node name, and
@@ -81,15 +81,15 @@ fn typical_corefile_forms_a_cluster() -> anyhow::Result<()> {
             &all,
             &TestCluster::own_name(number),
             &[host_ip],
-            2 * CONVERGENCE_TIMEOUT,
+            TEST_TIMEOUT,
         )?;
     }
     // Two nodes provide a name, and then one removes it.
     for number in [0, 1] {
         cluster.node_mut(number).run("both", &["both.ilude.com"]);
     }
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     cluster.node_mut(0).destroy("both");
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     Ok(())
 }

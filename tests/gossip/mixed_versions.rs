@@ -11,9 +11,9 @@ use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::TestNode;
 use portolan_testkit::cluster::restart_all;
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::wait::TEST_TIMEOUT;
 use tempfile::TempDir;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::binary;
 use super::fixture::on_hosts;
 use crate::publish::fixture::container;
@@ -149,15 +149,15 @@ fn share_a_container_that_is_being_restarted(cluster: &TestCluster) -> anyhow::R
     let address = [node.settings.host_ip];
     let engine = node.control();
     engine.run(FakeContainer::new("crash", "joyride.host.name", name));
-    cluster.await_propagation(&cluster.all(), name, &address, CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&cluster.all(), name, &address, TEST_TIMEOUT)?;
     engine.fail("crash");
-    cluster.await_propagation(&OLD, name, &[], CONVERGENCE_TIMEOUT)?;
-    cluster.await_propagation(&[0, 2], name, &address, CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&OLD, name, &[], TEST_TIMEOUT)?;
+    cluster.await_propagation(&[0, 2], name, &address, TEST_TIMEOUT)?;
     engine.start("crash");
-    cluster.await_propagation(&cluster.all(), name, &address, CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&cluster.all(), name, &address, TEST_TIMEOUT)?;
     engine.destroy("crash");
     cluster
-        .await_propagation(&cluster.all(), name, &[], CONVERGENCE_TIMEOUT)
+        .await_propagation(&cluster.all(), name, &[], TEST_TIMEOUT)
         .map(drop)
 }
 

@@ -14,7 +14,8 @@ use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::fixture::on_hosts;
 
@@ -97,7 +98,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
         let start = clock();
         let expected: [IpAddr; 2] = [v4.parse()?, v6.parse()?];
         for asked in [1, 0] {
-            let right = wait_for(|| is_known(asked, &expected).then_some(()));
+            let right = eventually(|| is_known(asked, &expected).then_some(()));
             right.with_context(|| {
                 let found = resolve(&cluster, asked, &name);
                 format!(
@@ -107,7 +108,7 @@ fn other_members_learn_a_changed_address_timing() -> anyhow::Result<()> {
             })?;
         }
         ensure!(
-            start.elapsed() < UPDATE_DEADLINE,
+            start.elapsed() < time_limit(UPDATE_DEADLINE),
             "{v4}: {:?}",
             start.elapsed()
         );
@@ -135,13 +136,21 @@ fn each_reason_for_not_joining_yet_is_logged_once_timing() -> anyhow::Result<()>
     node.start()?;
     node.await_line(&["no member of the cluster yet"])?;
     set_addresses(&late, "10.99.0.2", "2001:db8:1::2")?;
+    let count = || {
+        cluster
+            .node(1)
+            .output()
+            .matches("no member of the cluster yet")
+            .count()
+    };
+    eventually(|| count() >= 2);
     // The node retries every second.
-    pause(Duration::from_millis(3_500));
-    let lines = cluster.node(1).lines();
-    let logged = lines
-        .iter()
-        .filter(|line| line.contains("no member of the cluster yet"));
-    ensure!(logged.count() == 2, "no address, no port: {lines:#?}");
+    pause(Duration::from_millis(2_500));
+    ensure!(
+        count() == 2,
+        "no address, no port: {}",
+        cluster.node(1).output()
+    );
     drop(taken);
     cluster.node(1).await_line(&["Cluster started"]).map(drop)
 }

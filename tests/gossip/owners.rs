@@ -7,10 +7,9 @@ use portolan_testkit::client::LoadGenerator;
 use portolan_testkit::client::LoadPlan;
 use portolan_testkit::cluster::AnswerBounds;
 use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
-use super::fixture::DETECTION_TIMEOUT;
 use super::fixture::on_loopback;
 
 /// A name that two nodes provide.
@@ -37,17 +36,27 @@ fn start_load(cluster: &TestCluster) -> anyhow::Result<LoadGenerator> {
     cluster.node(2).load(&plan, judge)
 }
 
+/// Waits until the load has sent 40 more queries.
+fn await_queries(load: &LoadGenerator) -> anyhow::Result<()> {
+    let before = load.sent();
+    anyhow::ensure!(
+        eventually(|| load.sent() >= before + 40),
+        "the load has ended"
+    );
+    Ok(())
+}
+
 #[test]
 fn a_name_of_two_nodes_survives_the_stop_at_one() -> anyhow::Result<()> {
     let mut cluster = cluster()?;
     let load = start_load(&cluster)?;
-    pause(Duration::from_millis(200));
+    await_queries(&load)?;
     cluster.node_mut(1).destroy("shared");
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     cluster.node_mut(1).run("shared", &[SHARED]);
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
-    pause(Duration::from_millis(200));
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
+    await_queries(&load)?;
     load.stop().ensure_all_correct(50)
 }
 
@@ -56,7 +65,7 @@ fn a_name_of_two_nodes_survives_the_leave_of_one() -> anyhow::Result<()> {
     let mut cluster = cluster()?;
     let load = start_load(&cluster)?;
     cluster.node_mut(1).stop()?;
-    cluster.settle(&[0, 2], &cluster.expected(&[0, 2]), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[0, 2], &cluster.expected(&[0, 2]), TEST_TIMEOUT)?;
     load.stop().ensure_all_correct(50)
 }
 
@@ -65,6 +74,6 @@ fn a_name_of_two_nodes_survives_the_death_of_one() -> anyhow::Result<()> {
     let mut cluster = cluster()?;
     let load = start_load(&cluster)?;
     cluster.node_mut(1).kill()?;
-    cluster.settle(&[0, 2], &cluster.expected(&[0, 2]), DETECTION_TIMEOUT)?;
+    cluster.settle(&[0, 2], &cluster.expected(&[0, 2]), TEST_TIMEOUT)?;
     load.stop().ensure_all_correct(50)
 }

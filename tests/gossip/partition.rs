@@ -6,9 +6,8 @@ use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
-use super::fixture::DETECTION_TIMEOUT;
 use super::fixture::on_hosts;
 use super::fixture::report;
 
@@ -24,13 +23,13 @@ fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {
     cluster.node_mut(0).run("left", &["left.cluster.test"]);
     cluster.node_mut(1).run("right", &["right.cluster.test"]);
     cluster.node_mut(2).destroy("self");
-    cluster.settle(&[0], &cluster.expected(&[0]), DETECTION_TIMEOUT)?;
-    cluster.settle(&[1, 2], &cluster.expected(&[1, 2]), DETECTION_TIMEOUT)?;
+    cluster.settle(&[0], &cluster.expected(&[0]), TEST_TIMEOUT)?;
+    cluster.settle(&[1, 2], &cluster.expected(&[1, 2]), TEST_TIMEOUT)?;
     pause(Duration::from_secs(20).saturating_sub(start.elapsed()));
     cluster.network()?.heal()?;
     let all = cluster.all();
     let mut series = DurationSeries::default();
-    series.add(cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?);
+    series.add(cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?);
     report("healed", &series);
     Ok(())
 }
@@ -54,13 +53,13 @@ fn nodes_without_a_direct_link_sync_through_others() -> anyhow::Result<()> {
         for step in 0..6 {
             let name = format!("new{round}-{step}.cluster.test");
             cluster.node_mut(step % 2).run(&name, &[&name]);
-            series.add(cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?);
+            series.add(cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?);
             pause(Duration::from_secs(1));
         }
         cluster.network()?.heal()?;
     }
     report("through others", &series);
     cluster.node_mut(0).destroy("self");
-    cluster.await_propagation(&all, &TestCluster::own_name(0), &[], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&all, &TestCluster::own_name(0), &[], TEST_TIMEOUT)?;
     Ok(())
 }

@@ -5,12 +5,12 @@ use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::TestNode;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::DETECTION_TIMEOUT;
 use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 use crate::publish::fixture::container;
-use crate::publish::fixture::eventually;
 use crate::publish::fixture::soak_time;
 use crate::publish::mock::MockProviders;
 
@@ -64,7 +64,7 @@ fn one_member_publishes_and_the_next_takes_over_without_deleting() -> anyhow::Re
     cluster.settle(
         &cluster.all(),
         &cluster.expected(&cluster.all()),
-        DETECTION_TIMEOUT,
+        TEST_TIMEOUT,
     )?;
     let begin = clock();
     cluster.node_mut(0).kill()?;

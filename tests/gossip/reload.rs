@@ -14,10 +14,10 @@ use portolan_testkit::cluster::AnswerBounds;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
 const OLD_KEY: &str = "0123456789abcdef";
@@ -73,7 +73,7 @@ fn first_id(cluster: &TestCluster) -> anyhow::Result<String> {
         let member = members.pop()?;
         members.is_empty().then_some(member.id)
     };
-    wait_for(only).with_context(|| cluster.node(1).show_members())
+    eventually(only).with_context(|| cluster.node(1).show_members())
 }
 
 #[test]
@@ -91,11 +91,7 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
     for number in friends {
         cluster.node_mut(number).start()?;
     }
-    cluster.settle(
-        &friends,
-        &cluster.expected(&friends),
-        2 * CONVERGENCE_TIMEOUT,
-    )?;
+    cluster.settle(&friends, &cluster.expected(&friends), TEST_TIMEOUT)?;
     let load = start_load(&cluster, 2, &friends)?;
     for (step, keys) in [&[OLD_KEY, NEW_KEY][..], &[NEW_KEY, OLD_KEY], &[NEW_KEY]]
         .into_iter()
@@ -107,16 +103,16 @@ fn keys_are_changed_without_losing_a_name() -> anyhow::Result<()> {
             // Names replicate while the nodes are at different steps of the rotation.
             let name = format!("step{step}-{number}.cluster.test");
             cluster.node_mut(number).run(&name, &[&name]);
-            cluster.settle(&friends, &cluster.expected(&friends), CONVERGENCE_TIMEOUT)?;
+            cluster.settle(&friends, &cluster.expected(&friends), TEST_TIMEOUT)?;
         }
     }
     load.stop().ensure_all_correct(50)?;
     // A node that starts with the new key joins; one with the old key does not.
     cluster.node_mut(1).stop()?;
-    cluster.settle(&[0], &cluster.expected(&[0, 2]), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[0], &cluster.expected(&[0, 2]), TEST_TIMEOUT)?;
     cluster.node_mut(1).start()?;
     cluster.node_mut(3).start()?;
-    cluster.settle(&friends, &cluster.expected(&friends), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&friends, &cluster.expected(&friends), TEST_TIMEOUT)?;
     pause(Duration::from_secs(4));
     cluster.settle(&friends, &cluster.expected(&friends), Duration::ZERO)?;
     cluster.settle(&[3], &cluster.expected(&[3]), Duration::ZERO)?;
@@ -147,7 +143,7 @@ fn reload_that_requires_a_restart_is_refused_and_changes_nothing() -> anyhow::Re
         cluster.node_mut(0).settings = kept.clone();
         let name = format!("after{change}.cluster.test");
         cluster.node_mut(0).run(&name, &[&name]);
-        cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+        cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
         ensure!(ttl(&cluster, 0, &name)? == 60, "a part was taken");
         ensure!(first_id(&cluster)? == id, "{}", cluster.node(1).output());
     }
@@ -168,7 +164,7 @@ fn a_reload_keeps_the_member_and_shares_what_it_changes() -> anyhow::Result<()> 
     cluster.node_mut(0).settings.property("ttl 7");
     reload(&cluster, 0)?;
     let is_shared = || (ttl(&cluster, 1, &name).ok()? == 7).then_some(());
-    wait_for(is_shared).with_context(|| cluster.node(1).show_members())?;
+    eventually(is_shared).with_context(|| cluster.node(1).show_members())?;
     pause(Duration::from_secs(1));
     load.stop().ensure_all_correct(50)?;
 
@@ -178,8 +174,8 @@ fn a_reload_keeps_the_member_and_shares_what_it_changes() -> anyhow::Result<()> 
     cluster.node_mut(0).settings.property("label test.name");
     reload(&cluster, 0)?;
     let host_ip = cluster.node(0).settings.host_ip;
-    cluster.await_propagation(&all, "other.cluster.test", &[host_ip], CONVERGENCE_TIMEOUT)?;
-    cluster.await_propagation(&all, &name, &[], CONVERGENCE_TIMEOUT)?;
+    cluster.await_propagation(&all, "other.cluster.test", &[host_ip], TEST_TIMEOUT)?;
+    cluster.await_propagation(&all, &name, &[], TEST_TIMEOUT)?;
     ensure!(first_id(&cluster)? == id, "{}", cluster.node(1).output());
     let withdrawn = cluster
         .node(1)

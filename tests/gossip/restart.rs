@@ -7,8 +7,8 @@ use portolan_testkit::client::LoadPlan;
 use portolan_testkit::cluster::AnswerBounds;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::FULL_EXCHANGE_WAIT;
 use super::fixture::on_loopback;
 
@@ -26,7 +26,7 @@ fn a_restart_faster_than_detection_neither_flaps_nor_loses() -> anyhow::Result<(
         cluster.node_mut(0).kill()?;
         cluster.node_mut(0).start()?;
         cluster.node(0).await_ready()?;
-        cluster.settle(&all, &expected, CONVERGENCE_TIMEOUT)?;
+        cluster.settle(&all, &expected, TEST_TIMEOUT)?;
         pause(Duration::from_secs(1));
     }
     // Wait until the killed instances have been declared dead.
@@ -65,7 +65,7 @@ fn name_removed_while_its_node_was_down_stays_removed() -> anyhow::Result<()> {
     cluster.node_mut(0).destroy("gone");
     cluster.node_mut(0).start()?;
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     // No other member restores the name in a full exchange.
     pause(FULL_EXCHANGE_WAIT);
     cluster.settle(&all, &cluster.expected(&all), Duration::ZERO)?;

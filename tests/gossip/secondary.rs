@@ -9,8 +9,8 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::DETECTION_TIMEOUT;
 use super::fixture::on_loopback;
 use crate::publish::fixture::soak_time;
 use crate::support::dig;
@@ -59,7 +59,7 @@ fn secondary_that_alternates_between_members_misses_no_change() -> anyhow::Resul
             .eq(&names)
         {
             ensure!(
-                changed.elapsed() < DETECTION_TIMEOUT,
+                changed.elapsed() < TEST_TIMEOUT,
                 "round {rounds}: {secondary:?}"
             );
             pause(Duration::from_millis(300));

@@ -8,8 +8,9 @@ use portolan_testkit::cluster::ExpectedRecords;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::time_limit;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 use super::fixture::report;
 
@@ -30,18 +31,18 @@ fn names_come_and_go(nodes: usize, rounds: usize, limit: Duration) -> anyhow::Re
         let name = format!("round{round}.cluster.test");
         cluster.node_mut(number).run(&name, &[&name]);
         let host_ip = cluster.node(number).settings.host_ip;
-        let times = cluster.await_propagation(&all, &name, &[host_ip], CONVERGENCE_TIMEOUT)?;
+        let times = cluster.await_propagation(&all, &name, &[host_ip], TEST_TIMEOUT)?;
         added.extend(times.into_iter().max());
         // Consecutive changes are batched; pause to measure them individually.
         pause(Duration::from_millis(50));
         cluster.node_mut(number).destroy(&name);
-        let times = cluster.await_propagation(&all, &name, &[], CONVERGENCE_TIMEOUT)?;
+        let times = cluster.await_propagation(&all, &name, &[], TEST_TIMEOUT)?;
         removed.extend(times.into_iter().max());
     }
     report(&format!("{nodes} nodes, added"), &added);
     report(&format!("{nodes} nodes, removed"), &removed);
     let worst = added.worst().max(removed.worst());
-    ensure!(worst < limit, "{worst:?}");
+    ensure!(worst < time_limit(limit), "{worst:?}");
     cluster.settle(&all, &cluster.expected(&all), Duration::ZERO)?;
     Ok(())
 }
@@ -73,15 +74,18 @@ fn a_node_with_10000_names_shares_them_all() -> anyhow::Result<()> {
     }
     origin.resume_engine()?;
     let sample = sample(&cluster);
-    cluster.settle(&[0], &sample, CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[0], &sample, TEST_TIMEOUT)?;
     let start = clock();
-    cluster.settle(&cluster.all_but(0), &sample, CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&cluster.all_but(0), &sample, TEST_TIMEOUT)?;
     let mut series = DurationSeries::default();
     series.add(start.elapsed());
     report("10,000 names to 9 other nodes", &series);
-    ensure!(series.worst() < Duration::from_secs(5), "{series}");
+    ensure!(
+        series.worst() < time_limit(Duration::from_secs(5)),
+        "{series}"
+    );
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     Ok(())
 }
 

@@ -1,16 +1,15 @@
 //! Tests of the cluster's member list and metrics.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::cluster::TestNode;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 use crate::support::portolan;
 
@@ -22,9 +21,7 @@ fn run_members(arguments: &[&str]) -> anyhow::Result<(bool, String)> {
     let arguments = [&["members"], arguments].concat();
     let mut process = portolan().args(arguments).start()?;
     let status = process.wait()?;
-    // The last lines may arrive shortly after the process exits.
-    wait_for(|| (!process.lines().is_empty()).then_some(()));
-    portolan_testkit::process::pause(Duration::from_millis(50));
+
     Ok((status.success(), process.lines().join("\n")))
 }
 
@@ -71,7 +68,7 @@ fn the_command_lists_members_as_a_table_and_as_json() -> anyhow::Result<()> {
             shown = run_members(&[&address]).ok()?.1;
             shows_all(&cluster, number, &shown).then_some(())
         };
-        wait_for(is_shown).with_context(|| shown)?;
+        eventually(is_shown).with_context(|| shown)?;
         let (is_fine, json) = run_members(&["--json", &address])?;
         let members: Value = serde_json::from_str(&json).with_context(|| json.clone())?;
         let names: BTreeSet<&str> = members
@@ -93,7 +90,7 @@ fn the_command_lists_members_as_a_table_and_as_json() -> anyhow::Result<()> {
         let row = table.lines().find(|line| line.starts_with("node3"))?;
         row.contains(" failed ").then_some(())
     };
-    wait_for(is_listed_as_failed).with_context(|| cluster.node(0).show_members())?;
+    eventually(is_listed_as_failed).with_context(|| cluster.node(0).show_members())?;
     // The command fails if no server is running.
     let (is_fine, text) = run_members(&[&cluster.node(2).host().admin.to_string()])?;
     ensure!(!is_fine, "{text}");
@@ -106,11 +103,12 @@ fn every_metric_of_the_page_is_there_and_no_other() -> anyhow::Result<()> {
     cluster.start()?;
     cluster.node_mut(1).run("new", &["new.cluster.test"]);
     let all = cluster.all();
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     // The metrics may be up to 100 ms old.
     let alive = r#"state="alive""#;
     let alive = || cluster.node(0).metric("portolan_cluster_members", &[alive]);
-    wait_for(|| (alive().ok()? == 1.0).then_some(())).with_context(|| format!("{:?}", alive()))?;
+    eventually(|| (alive().ok()? == 1.0).then_some(()))
+        .with_context(|| format!("{:?}", alive()))?;
     let families = families();
     ensure!(families.len() > 15, "{families:?}");
     let documented: BTreeSet<&str> = families.iter().map(|(name, _)| *name).collect();
@@ -136,5 +134,5 @@ fn every_metric_of_the_page_is_there_and_no_other() -> anyhow::Result<()> {
             .ok()
     };
     let is_same = || (version(0)? == version(1)?).then_some(());
-    wait_for(is_same).with_context(|| format!("{:?} {:?}", version(0), version(1)))
+    eventually(is_same).with_context(|| format!("{:?} {:?}", version(0), version(1)))
 }

@@ -6,9 +6,9 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_hosts;
 use super::fixture::on_loopback;
 
@@ -25,20 +25,16 @@ fn ensure_apart(cluster: &mut TestCluster) -> anyhow::Result<()> {
     for number in cluster.all() {
         cluster.node_mut(number).start()?;
     }
-    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), 2 * CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
     let all = cluster.all();
     for number in &all {
         let name = format!("new{number}.cluster.test");
         cluster.node_mut(*number).run("new", &[&name]);
     }
     pause(JOIN_ATTEMPT_TIME);
-    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&[0, 1], &cluster.expected(&[0, 1]), TEST_TIMEOUT)?;
     for stranger in 2..all.len() {
-        cluster.settle(
-            &[stranger],
-            &cluster.expected(&[stranger]),
-            CONVERGENCE_TIMEOUT,
-        )?;
+        cluster.settle(&[stranger], &cluster.expected(&[stranger]), TEST_TIMEOUT)?;
     }
     Ok(())
 }
@@ -56,7 +52,7 @@ fn await_reason(cluster: &TestCluster, stranger: usize, word: &str) -> anyhow::R
             .into_iter()
             .find_map(|node| node.lines().into_iter().find(is_reason))
     };
-    wait_for(find)
+    eventually(find)
         .map(drop)
         .with_context(|| format!("nobody says {word}\n{}", cluster.node(stranger).output()))
 }
@@ -105,7 +101,7 @@ fn with_a_key_nodes_share_names_as_without() -> anyhow::Result<()> {
     let all = cluster.all();
     cluster.node_mut(2).run("new", &["new.cluster.test"]);
     cluster.node_mut(1).destroy("self");
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     Ok(())
 }
 

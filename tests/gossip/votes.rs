@@ -6,10 +6,10 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::docker::FakeContainer;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::on_hosts;
 use crate::pools::service::FakeHttpService;
-use crate::publish::fixture::eventually;
 
 #[test]
 fn one_member_of_three_cannot_mark_a_target_down() -> anyhow::Result<()> {

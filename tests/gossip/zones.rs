@@ -4,9 +4,9 @@
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::CONVERGENCE_TIMEOUT;
 use super::fixture::on_loopback;
 
 /// Waits until all members have the same serial, greater than `above`, and returns it.
@@ -22,7 +22,7 @@ fn agreed(cluster: &TestCluster, above: f64) -> anyhow::Result<f64> {
         let first = *serials.first()?;
         (first > above && serials.iter().all(|it| it.total_cmp(&first).is_eq())).then_some(first)
     };
-    wait_for(agreed).with_context(|| {
+    eventually(agreed).with_context(|| {
         let serials: Vec<_> = cluster.all().into_iter().map(serial).collect();
         format!("{serials:?} above {above}")
     })
@@ -45,7 +45,7 @@ fn members_use_the_same_serial_for_the_same_contents() -> anyhow::Result<()> {
             let name = format!("round{round}-{number}.cluster.test");
             cluster.node_mut(number).run(&name, &[&name]);
         }
-        cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+        cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
         serial = agreed(&cluster, serial)?;
     }
     // A restarted member adopts the others' serial.
@@ -53,7 +53,7 @@ fn members_use_the_same_serial_for_the_same_contents() -> anyhow::Result<()> {
     cluster.node_mut(1).start()?;
     cluster.node(1).await_ready()?;
     cluster.node_mut(1).run("more", &["more.cluster.test"]);
-    cluster.settle(&all, &cluster.expected(&all), CONVERGENCE_TIMEOUT)?;
+    cluster.settle(&all, &cluster.expected(&all), TEST_TIMEOUT)?;
     agreed(&cluster, serial)?;
     for node in cluster.nodes() {
         let output = node.output();

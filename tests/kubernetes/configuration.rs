@@ -7,8 +7,8 @@ use portolan_testkit::kubernetes::objects::service;
 use super::fixture::A1;
 use super::fixture::api;
 use super::fixture::directive;
-use crate::cli::fixture::ServerPorts;
 use crate::cli::fixture::run;
+use crate::server::ServerPorts;
 use crate::support::portolan;
 
 /// A value for every property, separated by semicolons or newlines.

@@ -19,7 +19,7 @@ use super::fixture::KubernetesFixture;
 use super::fixture::api;
 use super::fixture::directive;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerPorts;
+use crate::server::ServerPorts;
 use crate::support::needs;
 use crate::support::needs_root;
 

@@ -5,15 +5,13 @@ use hickory_proto::op::Message;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::process::Signal;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::publish::fixture::eventually;
 use crate::publish::mock::TOKEN;
+use crate::server::TestServer;
 
 pub(super) const A1: &str = "192.0.2.1";
 
@@ -30,7 +28,7 @@ pub(super) const ALL: &str = "resources Ingress Service HTTPRoute TLSRoute GRPCR
 
 /// A Portolan server with a Kubernetes source and a fake upstream.
 pub(super) struct KubernetesFixture {
-    pub(super) site: ServerFixture,
+    pub(super) site: TestServer,
     upstream: ScriptedUpstream,
 }
 
@@ -73,7 +71,7 @@ impl KubernetesFixture {
         let upstream = ScriptedUpstream::start(|query| {
             ReplyBuilder::to(query).a([198, 51, 100, 1], 60).send()
         })?;
-        let site = ServerFixture::start_with(&corefile(directives, &upstream), |launch, _| {
+        let site = TestServer::start_with(&corefile(directives, &upstream), |launch, _| {
             launch.file("kubeconfig", kubeconfig).file("token", TOKEN)
         })?;
         Ok(Self { site, upstream })
@@ -93,10 +91,7 @@ impl KubernetesFixture {
 
     /// Reloads the server with new `directives`.
     pub(super) fn reload(&self, directives: &str) -> anyhow::Result<()> {
-        let before = self.site.count("Reloading complete");
-        self.site.rewrite(&corefile(directives, &self.upstream))?;
-        self.site.process.signal(Signal::SIGUSR1)?;
-        self.site.await_count("Reloading complete", before + 1)
+        self.site.reload(&corefile(directives, &self.upstream))
     }
 
     /// Sends the query `NAME [TYPE]`. A name without a trailing dot is relative to `example.org`.
@@ -174,15 +169,7 @@ impl KubernetesFixture {
 
     /// Waits until the output of a `portolan` subcommand contains all `texts`.
     pub(super) fn await_output(&self, command: &str, texts: &[&str]) -> anyhow::Result<()> {
-        let line = format!("{command} --at 127.0.0.1:{}", self.site.ports.health);
-        let mut output = String::new();
-        let matched = portolan_testkit::process::wait_for(|| {
-            let ended = run(&Vec::from_iter(line.split(' ')), &[]).ok()?;
-            output = Vec::from_iter(ended.stdout.split_whitespace()).join(" ");
-            texts.iter().all(|text| output.contains(text)).then_some(())
-        });
-        ensure!(matched.is_some(), "{command}: no {texts:?} in {output}");
-        Ok(())
+        self.site.await_output(command, texts).map(drop)
     }
 }
 

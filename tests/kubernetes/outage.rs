@@ -8,6 +8,7 @@ use portolan_testkit::kubernetes::objects::dns_endpoint;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::time_limit;
 
 use super::fixture::A1;
 use super::fixture::A2;
@@ -59,7 +60,7 @@ fn timing_no_name_is_missing_or_wrong_while_the_api_is_unreachable() -> anyhow::
     api.recover();
     let back = clock();
     while ask(true)? == A1 {
-        ensure!(back.elapsed().as_secs() < 35);
+        ensure!(back.elapsed() < time_limit(Duration::from_secs(35)));
     }
     println!(
         "{asked} queries; right {:.1?} after the return",

@@ -4,6 +4,7 @@ use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
 use portolan_testkit::kubernetes::objects::dns_endpoint;
 use portolan_testkit::kubernetes::objects::ingress;
+use portolan_testkit::wait::eventually;
 use serde_json::json;
 
 use super::fixture::A1;
@@ -11,7 +12,6 @@ use super::fixture::A2;
 use super::fixture::KubernetesFixture;
 use super::fixture::api;
 use super::fixture::directive;
-use crate::publish::fixture::eventually;
 use crate::publish::mock::MockProviders;
 
 const ROUTER: &str = "webhook-mikrotik";

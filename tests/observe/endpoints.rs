@@ -14,12 +14,12 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::http;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run_to_completion;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// A Corefile with all endpoints.
@@ -34,7 +34,7 @@ const ALL: &str = ".:@dns {
 
 #[test]
 fn each_endpoint_has_its_page_and_no_other() -> anyhow::Result<()> {
-    let site = ServerFixture::start(ALL)?;
+    let site = TestServer::start(ALL)?;
     let ports = site.ports;
     for (port, page) in [
         (ports.health, "/health"),
@@ -82,7 +82,7 @@ fn endpoints_may_share_a_port() -> anyhow::Result<()> {
     let shared = ALL
         .replace("@ready", "@health")
         .replace("@metrics", "@health");
-    let site = ServerFixture::start(&shared)?;
+    let site = TestServer::start(&shared)?;
     for page in ["/health", "/ready", "/metrics"] {
         let (status, _) = http::get(site.ports.health, page)?;
         ensure!(status == 200, "{page}: {status}");
@@ -92,7 +92,7 @@ fn endpoints_may_share_a_port() -> anyhow::Result<()> {
 
 #[test]
 fn clients_that_misbehave_do_not_hinder_others() -> anyhow::Result<()> {
-    let site = ServerFixture::start(ALL)?;
+    let site = TestServer::start(ALL)?;
     let mut held = Vec::new();
     for _ in 0..200 {
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, site.ports.health))?;
@@ -123,8 +123,8 @@ fn clients_that_misbehave_do_not_hinder_others() -> anyhow::Result<()> {
 
 #[test]
 fn health_command_queries_the_server() -> anyhow::Result<()> {
-    let mut site = ServerFixture::start(ALL)?;
-    let ask = |site: &ServerFixture, arguments: &[&str]| {
+    let mut site = TestServer::start(ALL)?;
+    let ask = |site: &TestServer, arguments: &[&str]| {
         let mut command = Command::new(BINARY);
         command
             .arg("health")
@@ -145,9 +145,9 @@ fn health_command_queries_the_server() -> anyhow::Result<()> {
 
 #[test]
 fn server_probes_its_own_health() -> anyhow::Result<()> {
-    let site = ServerFixture::start(ALL)?;
+    let site = TestServer::start(ALL)?;
     let count = "coredns_health_request_duration_seconds_count";
-    wait_for(|| (site.metric(count).ok()? >= 2.0).then_some(())).context("no probes")?;
+    eventually(|| (site.metric(count).ok()? >= 2.0).then_some(())).context("no probes")?;
     ensure!(
         site.metric("coredns_health_request_failures_total")? == 0.0,
         "{}",
@@ -164,7 +164,7 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
         .control()
         .put(FakeContainer::new("c1", "joyride.host.name", "app.example"));
     docker.control().delay_lists(Duration::from_millis(1500));
-    let site = ServerFixture::start(&with_docker(docker.path()))?;
+    let site = TestServer::start(&with_docker(docker.path()))?;
 
     let (status, waits_for) = site.ready()?;
 
@@ -173,7 +173,7 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
         "{status} {waits_for}"
     );
     ensure!(site.health()?.0 == 200, "{:?}", site.health());
-    wait_for(|| (site.ready().ok()?.0 == 200).then_some(())).context("never ready")?;
+    eventually(|| (site.ready().ok()?.0 == 200).then_some(())).context("never ready")?;
     // Once the server reports ready, the name must resolve.
     let address = site.ports.address("app.example")?;
     ensure!(address == Some([192, 0, 2, 5].into()), "{address:?}");
@@ -183,9 +183,10 @@ async fn readiness_waits_for_the_first_list_of_containers() -> anyhow::Result<()
 #[test]
 fn readiness_comes_after_a_failure_was_reported() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
-    let site = ServerFixture::start(&with_docker(&directory.path().join("nowhere.sock")))?;
-    wait_for(|| (site.ready().ok()?.0 == 200).then_some(())).context("never ready")?;
-    let logged = site.line("docker-cluster: ");
+    let site = TestServer::start(&with_docker(&directory.path().join("nowhere.sock")))?;
+    eventually(|| (site.ready().ok()?.0 == 200).then_some(())).context("never ready")?;
+    // The log is written by a thread of its own.
+    let logged = eventually(|| site.line("docker-cluster: "));
     ensure!(
         logged.is_some_and(|line| line.contains("nowhere.sock")),
         "{}",
@@ -207,7 +208,7 @@ fn readiness_comes_after_a_failure_was_reported() -> anyhow::Result<()> {
 
 #[test]
 fn metrics_are_compressed_on_request() -> anyhow::Result<()> {
-    let site = ServerFixture::start(ALL)?;
+    let site = TestServer::start(ALL)?;
     let plain = http::request(site.ports.metrics, "GET", "/metrics", &[])?;
     ensure!(
         plain.field("content-encoding").is_none(),

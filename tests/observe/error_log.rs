@@ -11,8 +11,8 @@ use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::ensure_rcode;
+use crate::server::TestServer;
 
 /// Returns a Corefile with the directive `errors` that gives up quickly on `upstream`.
 fn corefile(upstream: &str, errors: &str) -> String {
@@ -33,7 +33,7 @@ fn corefile(upstream: &str, errors: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn timeout_is_logged_in_the_format_of_coredns() -> anyhow::Result<()> {
     let upstream = FakeUpstream::black_hole().await?;
-    let site = ServerFixture::start(&corefile(&upstream.addr().to_string(), "errors"))?;
+    let site = TestServer::start(&corefile(&upstream.addr().to_string(), "errors"))?;
     let response = site.ports.client().query("Example.ORG", RecordType::A)?;
     ensure_rcode(&response, ResponseCode::ServFail)?;
     let line = site.process.wait_for_line("plugin/errors: ")?;
@@ -60,7 +60,7 @@ fn refused_connection_is_logged() -> anyhow::Result<()> {
         ),
         ("json", "\"msg\":\"2 x.example. AAAA: read udp "),
     ] {
-        let site = ServerFixture::start_with(&corefile(&closed, "errors stdout"), |launch, _| {
+        let site = TestServer::start_with(&corefile(&closed, "errors stdout"), |launch, _| {
             launch.args(["-log-format", format])
         })?;
         site.ports.client().query("x.example", RecordType::AAAA)?;
@@ -93,7 +93,7 @@ async fn reason_for_a_down_upstream_is_logged() -> anyhow::Result<()> {
         (silent.addr().to_string(), "i/o timeout"),
         (broken.addr().to_string(), "upstream answered SERVFAIL"),
     ] {
-        let site = ServerFixture::start(&format!(
+        let site = TestServer::start(&format!(
             ".:@dns {{
     bind 127.0.0.1
     forward . {upstream} {{
@@ -113,7 +113,7 @@ async fn reason_for_a_down_upstream_is_logged() -> anyhow::Result<()> {
 
 #[test]
 fn unhandled_query_is_logged() -> anyhow::Result<()> {
-    let site = ServerFixture::start(
+    let site = TestServer::start(
         ".:@dns {\n bind 127.0.0.1\n errors\n hosts {\n 192.0.2.1 a.example\n fallthrough\n }\n}\n",
     )?;
     let response = site.ports.client().query("b.example", RecordType::A)?;
@@ -130,7 +130,7 @@ async fn similar_errors_are_counted_and_summed_up() -> anyhow::Result<()> {
         consolidate 1s \".* i/o timeout$\" warning show_first
         consolidate 1h \"never matches\"
     }";
-    let site = ServerFixture::start(&corefile(&upstream.addr().to_string(), errors))?;
+    let site = TestServer::start(&corefile(&upstream.addr().to_string(), errors))?;
     for number in 0..3 {
         site.ports
             .client()
@@ -152,7 +152,7 @@ async fn similar_errors_are_counted_and_summed_up() -> anyhow::Result<()> {
 async fn open_windows_are_summed_up_at_the_end() -> anyhow::Result<()> {
     let upstream = FakeUpstream::black_hole().await?;
     let errors = "errors {\n consolidate 1h \"i/o timeout\" error\n }";
-    let mut site = ServerFixture::start(&corefile(&upstream.addr().to_string(), errors))?;
+    let mut site = TestServer::start(&corefile(&upstream.addr().to_string(), errors))?;
     site.ports.client().query("a.example", RecordType::A)?;
     pause(Duration::from_millis(100));
     ensure!(site.count("plugin/errors") == 0, "{}", site.output());

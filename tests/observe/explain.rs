@@ -5,15 +5,15 @@ use std::process::Command;
 use anyhow::Context as _;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::http;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run_to_completion;
 use crate::dns::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 /// A Corefile with a hosts file, an inline entry and no upstream.
 const ALONE: &str = "example.org:@dns {
@@ -69,7 +69,7 @@ pub(crate) fn await_explanation(
     expected: &str,
 ) -> anyhow::Result<()> {
     let mut last = None;
-    let found = wait_for(|| {
+    let found = eventually(|| {
         let (found, sentences) = last.insert(fetch_explanation(port, query)).as_ref().ok()?;
         (found == cause && mask_seconds(sentences) == expected).then_some(())
     });
@@ -81,7 +81,7 @@ pub(crate) fn await_explanation(
 pub(crate) fn check_shown(port: u16, query: &str, sentences: &str) -> anyhow::Result<()> {
     // On a busy machine an engine or file source may miss its one-second deadline.
     let look = || check_page_and_command(port, query, sentences);
-    wait_for(|| look().ok()).map_or_else(look, Ok)
+    eventually(|| look().ok()).map_or_else(look, Ok)
 }
 
 /// Checks once that the console page and the command's output contain `sentences`.
@@ -125,8 +125,8 @@ fn mask_seconds(text: &str) -> String {
 }
 
 /// Starts a server with the hosts file.
-fn start(corefile: &str) -> anyhow::Result<ServerFixture> {
-    ServerFixture::start_with(corefile, |launch, _| {
+fn start(corefile: &str) -> anyhow::Result<TestServer> {
+    TestServer::start_with(corefile, |launch, _| {
         let launch = launch.file("hosts.txt", HOSTS);
         launch.args(["-log-format", "text"])
     })
@@ -207,7 +207,7 @@ fn explain_does_not_simulate_zone_transfers() -> anyhow::Result<()> {
     }
 }
 ";
-    let site = ServerFixture::start_with(corefile, |launch, _| launch.file("zone.db", zone))?;
+    let site = TestServer::start_with(corefile, |launch, _| launch.file("zone.db", zone))?;
     let path = "/api/v1/explain?name=example.org&type=AXFR";
     let (status, body) = http::get(site.ports.health, path)?;
     ensure!(status == 400, "{status} {body}");
@@ -340,7 +340,7 @@ fn failing_upstreams_are_explained_by_their_failure() -> anyhow::Result<()> {
         )
     });
     let mut last = None;
-    let found = wait_for(|| {
+    let found = eventually(|| {
         let (cause, sentences) =
             fetch_explanation(site.ports.health, "name=www.example.net").ok()?;
         let is_it = cause == "no_upstream" && expected.contains(&sentences);

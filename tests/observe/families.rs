@@ -5,7 +5,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::upstream::FakeUpstream;
 
 use super::exposition::Exposition;
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 
 /// The families that a Corefile like Joyride's exports, with their types and labels.
 const FAMILIES: &[(&str, &str, &[&str])] = &[
@@ -175,7 +175,7 @@ fn corefile(upstream: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_families_of_coredns_are_there_with_their_labels_and_buckets() -> anyhow::Result<()> {
     let upstream = FakeUpstream::answering().await?;
-    let site = ServerFixture::start_with(&corefile(&upstream.addr().to_string()), |launch, _| {
+    let site = TestServer::start_with(&corefile(&upstream.addr().to_string()), |launch, _| {
         launch.file("names", "192.0.2.1 a.example\n")
     })?;
     site.ports.await_address("a.example", [192, 0, 2, 1])?;
@@ -240,7 +240,7 @@ fn series_exist_before_the_first_query() -> anyhow::Result<()> {
     }
 }
 ";
-    let site = ServerFixture::start(corefile)?;
+    let site = TestServer::start(corefile)?;
     let found = Exposition::read(&site.metrics()?)?;
     found.ensure_sane()?;
     let server = format!("dns://127.0.0.1:{}", site.ports.dns);

@@ -11,13 +11,13 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::ServerPorts;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 
 #[test]
 fn a_listener_is_logged_once_when_it_opens() -> anyhow::Result<()> {
-    let site = ServerFixture::start(".:@dns {\n whoami\n health :@health\n}")?;
+    let site = TestServer::start(".:@dns {\n whoami\n health :@health\n}")?;
     let (dns, health) = (site.ports.dns, site.ports.health);
     let line = format!("DNS is listening on port {dns} of all addresses (UDP and TCP)");
     site.await_count(&line, 1)?;
@@ -34,9 +34,8 @@ fn a_listener_is_logged_once_when_it_opens() -> anyhow::Result<()> {
 
 #[test]
 fn a_disabled_console_is_not_logged() -> anyhow::Result<()> {
-    let site = ServerFixture::start(
-        ".:@dns {\n bind 127.0.0.1\n whoami\n health :@health\n console off\n}",
-    )?;
+    let site =
+        TestServer::start(".:@dns {\n bind 127.0.0.1\n whoami\n health :@health\n console off\n}")?;
     let line = format!("DNS is listening on 127.0.0.1:{} (", site.ports.dns);
     site.await_count(&line, 1)?;
     site.await_count("Portolan-", 1)?;
@@ -48,7 +47,7 @@ fn a_disabled_console_is_not_logged() -> anyhow::Result<()> {
 fn a_console_whose_port_is_in_use_is_logged_when_the_port_is_free() -> anyhow::Result<()> {
     let other_program = TcpListener::bind("127.0.0.1:0")?;
     let address = other_program.local_addr()?;
-    let site = ServerFixture::start(&format!(".:@dns {{\n whoami\n console {address}\n}}"))?;
+    let site = TestServer::start(&format!(".:@dns {{\n whoami\n console {address}\n}}"))?;
     site.await_count("Portolan-", 1)?;
     ensure!(site.count("console is listening") == 0, "{}", site.output());
     drop(other_program);

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::net::TcpStream;
 
 use anyhow::Context as _;
-use portolan_testkit::process::TEST_TIMEOUT;
+use portolan_testkit::wait::TEST_TIMEOUT;
 
 /// A parsed HTTP response.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ pub(crate) fn request(
     request_with_host(port, "localhost", method, path, fields)
 }
 
-/// Sends a request with `host` as the `HostShell` header. It uses HTTP/1.0, so the body ends when
+/// Sends a request with `host` as the `Host` header. It uses HTTP/1.0, so the body ends when
 /// the connection closes.
 pub(crate) fn request_with_host(
     port: u16,

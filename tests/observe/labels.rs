@@ -12,7 +12,7 @@ use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::exposition::Exposition;
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 
 /// The family that counts responses by directive and rcode.
 const RESPONSES: &str = "coredns_dns_responses_total";
@@ -33,7 +33,7 @@ async fn responses_carry_their_code_and_the_directive_that_answered() -> anyhow:
         _ => ReplyBuilder::to(query).a([192, 0, 2, 9], 60).send(),
     })
     .await?;
-    let site = ServerFixture::start(&format!(
+    let site = TestServer::start(&format!(
         ".:@dns {{
     bind 127.0.0.1
     prometheus 127.0.0.1:@metrics
@@ -104,7 +104,7 @@ async fn responses_carry_their_code_and_the_directive_that_answered() -> anyhow:
 
 #[test]
 fn requests_carry_transport_family_and_type() -> anyhow::Result<()> {
-    let site = ServerFixture::start(
+    let site = TestServer::start(
         "example.org:@dns {\n bind 127.0.0.1 ::1\n prometheus 127.0.0.1:@metrics\n whoami\n}\n",
     )?;
     let v6 = std::net::SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], site.ports.dns));
@@ -166,7 +166,7 @@ fn requests_carry_transport_family_and_type() -> anyhow::Result<()> {
 
 #[test]
 fn queries_that_get_no_response_or_belong_to_no_zone_are_counted_apart() -> anyhow::Result<()> {
-    let site = ServerFixture::start(
+    let site = TestServer::start(
         "example.org:@dns {
     bind 127.0.0.1
     prometheus 127.0.0.1:@metrics

@@ -10,10 +10,10 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::wait::eventually;
 
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 
 /// The number of messages per transport.
 const COUNT: usize = 20_000;
@@ -94,9 +94,9 @@ fn seeds() -> anyhow::Result<Vec<Vec<u8>>> {
 }
 
 /// Starts a server with many stages, so that messages reach as much code as possible.
-async fn site() -> anyhow::Result<(ServerFixture, FakeUpstream)> {
+async fn site() -> anyhow::Result<(TestServer, FakeUpstream)> {
     let upstream = FakeUpstream::answering().await?;
-    let site = ServerFixture::start(&format!(
+    let site = TestServer::start(&format!(
         ".:@dns {{
     bind 127.0.0.1
     log
@@ -126,7 +126,7 @@ async fn site() -> anyhow::Result<(ServerFixture, FakeUpstream)> {
 }
 
 /// Checks that the server still answers and has not panicked.
-fn ensure_well(site: &ServerFixture) -> anyhow::Result<()> {
+fn ensure_well(site: &TestServer) -> anyhow::Result<()> {
     for client in [site.ports.client(), DnsClient::tcp(site.ports.server())] {
         let response = client.query("a.example", RecordType::A)?;
         ensure!(response.answers.len() == 2, "{response:?}");
@@ -171,7 +171,7 @@ async fn twenty_thousand_odd_datagrams_do_no_harm() -> anyhow::Result<()> {
     }
     // Datagrams that overflow the socket buffer are lost, as on any server. From here on none may
     // be.
-    wait_for(|| site.ports.try_query("a.example")).context("no answer any more")?;
+    eventually(|| site.ports.try_query("a.example")).context("no answer any more")?;
     pause(Duration::from_millis(300));
     ensure!(answered > COUNT / 20, "{answered} were answered");
     let read = site.metric("coredns_dns_requests_total")?

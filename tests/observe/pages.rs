@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::http;
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 
 /// A Corefile with one hosts file.
 const COREFILE: &str = ".:@dns {
@@ -25,8 +25,8 @@ const HOSTS: &str = "192.0.2.1 first.example.org
 /// The maximum number of pages to crawl. With two names there are fewer.
 const MAX_PAGES: usize = 60;
 
-fn start() -> anyhow::Result<ServerFixture> {
-    ServerFixture::start_with(COREFILE, |launch, _| launch.file("hosts.txt", HOSTS))
+fn start() -> anyhow::Result<TestServer> {
+    TestServer::start_with(COREFILE, |launch, _| launch.file("hosts.txt", HOSTS))
 }
 
 /// Returns the `href` and `src` values of a page, except for fragment links.
@@ -103,7 +103,7 @@ fn pages_show_status_records_and_explanations() -> anyhow::Result<()> {
             .query(&name, hickory_proto::rr::RecordType::A)?;
     }
     let counted = |page: &String| page.contains("100 %</b> local");
-    let counted = wait_for(|| page("/").ok().filter(counted));
+    let counted = eventually(|| page("/").ok().filter(counted));
     ensure!(counted.is_some(), "questions are not counted");
     let explained = page("/explain?name=first.example.org")?;
     for text in [
@@ -138,8 +138,8 @@ fn pages_show_status_records_and_explanations() -> anyhow::Result<()> {
 #[test]
 fn blocks_without_prometheus_are_counted_and_not_exported() -> anyhow::Result<()> {
     let corefile = format!("{COREFILE}example.net:@dns {{\nbind 127.0.0.1\nwhoami\n}}\n");
-    let site = ServerFixture::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))?;
-    let counted = wait_for(|| {
+    let site = TestServer::start_with(&corefile, |launch, _| launch.file("hosts.txt", HOSTS))?;
+    let counted = eventually(|| {
         site.ports.try_query("www.example.net")?;
         let (_, page) = http::get(site.ports.health, "/").ok()?;
         page.contains("100 %</b> local").then_some(())

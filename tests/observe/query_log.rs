@@ -10,11 +10,11 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 
 /// A Corefile that logs every query.
 const LOGGING: &str = ".:@dns {
@@ -49,7 +49,7 @@ fn unused_upstream() -> SocketAddr {
 fn send(server: SocketAddr, message: &[u8]) -> anyhow::Result<(u16, Option<Vec<u8>>)> {
     let socket = UdpSocket::bind((server.ip(), 0))?;
     socket.connect(server)?;
-    socket.set_read_timeout(Some(Duration::from_millis(500)))?;
+    socket.set_read_timeout(Some(Duration::from_secs(2)))?;
     socket.send(message)?;
     let mut buffer = vec![0; 4096];
     let response = socket.recv(&mut buffer).ok();
@@ -61,7 +61,7 @@ fn send(server: SocketAddr, message: &[u8]) -> anyhow::Result<(u16, Option<Vec<u
 
 /// Waits for the log line with the client port `port`, checks its duration, and returns the line
 /// without it.
-fn line_of(site: &ServerFixture, port: u16) -> anyhow::Result<String> {
+fn line_of(site: &TestServer, port: u16) -> anyhow::Result<String> {
     let line = site.process.wait_for_line(&format!(":{port} - "))?;
     let (line, duration) = line.rsplit_once(' ').context("no duration")?;
     let seconds: f64 = duration.strip_suffix('s').context("no unit")?.parse()?;
@@ -72,7 +72,7 @@ fn line_of(site: &ServerFixture, port: u16) -> anyhow::Result<String> {
 
 #[test]
 fn the_text_of_a_line_is_that_of_coredns() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile(unused_upstream()))?;
+    let site = TestServer::start(&corefile(unused_upstream()))?;
     site.ports.await_address("a.example", [192, 0, 2, 1])?;
     for (query, in_quotes, result) in [
         (
@@ -115,7 +115,7 @@ fn the_text_of_a_line_is_that_of_coredns() -> anyhow::Result<()> {
 
 #[test]
 fn ipv6_clients_are_bracketed_and_tcp_bufsize_is_65535() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile(unused_upstream()))?;
+    let site = TestServer::start(&corefile(unused_upstream()))?;
     let v6 = SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], site.ports.dns));
     let query = Query::new("a.example", RecordType::A);
     let (port, _) = send(v6, &query.encode()?)?;
@@ -133,7 +133,7 @@ fn ipv6_clients_are_bracketed_and_tcp_bufsize_is_65535() -> anyhow::Result<()> {
 
 #[test]
 fn a_query_without_a_response_has_dashes() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile(unused_upstream()))?;
+    let site = TestServer::start(&corefile(unused_upstream()))?;
     let query = Query::new("nobody.example", RecordType::A);
     let (port, response) = send(site.ports.server(), &query.encode()?)?;
     ensure!(response.is_none(), "{response:?}");
@@ -148,7 +148,7 @@ fn a_query_without_a_response_has_dashes() -> anyhow::Result<()> {
 #[test]
 fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
     for format in ["text", "json"] {
-        let site = ServerFixture::start_with(&corefile(unused_upstream()), |launch, _| {
+        let site = TestServer::start_with(&corefile(unused_upstream()), |launch, _| {
             launch.args(["-log-format", format])
         })?;
         let mut message = Query::new("x.example", RecordType::A).encode()?;
@@ -158,7 +158,7 @@ fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
         let length = u8::try_from(label.len())?;
         message.splice(12..14, [&[length], &label[..]].concat());
         let (port, _) = send(site.ports.server(), &message)?;
-        let lines = wait_for(|| {
+        let lines = eventually(|| {
             let lines = site.process.lines();
             let about = |line: &&String| line.contains("forged");
             let found: Vec<String> = lines.iter().filter(about).cloned().collect();
@@ -186,7 +186,7 @@ fn a_name_cannot_forge_a_line() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn json_has_typed_fields() -> anyhow::Result<()> {
     let upstream = FakeUpstream::answering().await?;
-    let site = ServerFixture::start_with(&corefile(upstream.addr()), |launch, _| launch)?;
+    let site = TestServer::start_with(&corefile(upstream.addr()), |launch, _| launch)?;
     let query = Query::new("www.up.example", RecordType::A)
         .edns(1400)
         .dnssec_ok(true);

@@ -1,18 +1,16 @@
 //! Tests of the `log` rules that select queries and formats.
 
-use std::time::Duration;
-
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
-use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use crate::cli::fixture::ServerFixture;
+use crate::server::TestServer;
 
-/// Sends one query of each response class, waits briefly, and returns the names that were logged.
-fn logged(site: &ServerFixture) -> anyhow::Result<Vec<&'static str>> {
+/// Sends one query of each response class, stops the server to flush its log, and returns the names
+/// that were logged.
+fn logged(mut site: TestServer) -> anyhow::Result<Vec<&'static str>> {
     let names = [
         "ok.example",
         "nodata.example",
@@ -23,7 +21,7 @@ fn logged(site: &ServerFixture) -> anyhow::Result<Vec<&'static str>> {
     for name in names {
         site.ports.client().query(name, RecordType::A)?;
     }
-    pause(Duration::from_millis(150));
+    site.end()?;
     let output = site.output();
     Ok(names
         .into_iter()
@@ -94,11 +92,11 @@ async fn classes_choose_the_responses_that_are_logged() -> anyhow::Result<()> {
         ),
         ("errors", &[]),
     ] {
-        let site = ServerFixture::start(&format!(
+        let site = TestServer::start(&format!(
             ".:@dns {{\n bind 127.0.0.1\n {log}\n forward . {}\n}}\n",
             upstream.addr()
         ))?;
-        let found = logged(&site)?;
+        let found = logged(site)?;
         ensure!(found == expected, "{log}: {found:?}");
     }
     Ok(())
@@ -107,7 +105,7 @@ async fn classes_choose_the_responses_that_are_logged() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_rule_with_the_name_decides() -> anyhow::Result<()> {
     let upstream = upstream().await?;
-    let site = ServerFixture::start(&format!(
+    let site = TestServer::start(&format!(
         r#".:@dns {{
     bind 127.0.0.1
     log OK.example nodata.example "first {{name}} {{type}} {{rcode}} {{>opcode}} {{local}} {{/forward/upstream}} {{/log/class}} {{/log/type}} {{/none}} {{unknown}}" {{

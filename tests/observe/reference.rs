@@ -13,13 +13,13 @@ use portolan_testkit::docker::FakeDocker;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::upstream::FakeUpstream;
+use portolan_testkit::wait::eventually;
 
 use super::exposition::Exposition;
-use crate::cli::fixture::ServerFixture;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
+use crate::server::TestServer;
 use crate::support::needs;
 
 /// The type and label names of each metric family, by family name.
@@ -220,7 +220,7 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     let corefile = corefile + &SIGNED.replace("KEY", &key.stem) + KUBERNETES;
     let api = FakeKubernetes::start()?;
     api.install("TLSRoute", None);
-    let site = ServerFixture::start_with(&corefile, |launch, _| {
+    let site = TestServer::start_with(&corefile, |launch, _| {
         launch
             .file("names", "192.0.2.1 a.example\n")
             .file("authority.pem", authority.pem())
@@ -231,7 +231,7 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
     engine
         .control()
         .run(FakeContainer::new("c1", "joyride.host.name", "c.example"));
-    wait_for(|| api.requests("services?watch").pop()).context("no watch")?;
+    eventually(|| api.requests("services?watch").pop()).context("no watch")?;
     api.put(&service("web", "192.0.2.1"));
     // The server refuses the update, which is also counted.
     let published = FakeContainer::new("c2", "external-dns.io/hostname", "published.zone.example");
@@ -261,7 +261,7 @@ async fn the_page_names_the_families_that_are_there_and_no_others() -> anyhow::R
         let found = exposed(&site.metrics().ok()?).ok()?;
         wanted.is_subset(&names(&found)).then_some(())
     };
-    let is_complete = wait_for(all).is_some();
+    let is_complete = eventually(all).is_some();
     let found = exposed(&site.metrics()?)?;
     let absent: Vec<_> = wanted.difference(&names(&found)).cloned().collect();
     ensure!(is_complete && absent.is_empty(), "not there: {absent:?}");

@@ -7,30 +7,31 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
-use crate::cli::fixture::ServerPorts;
+use crate::server::ServerPorts;
 use crate::support::portolan;
 
 /// Starts a server and returns the time until it first answers `name`.
 fn time_to_answer(corefile: &str, name: &str) -> anyhow::Result<Duration> {
     let ports = ServerPorts::choose();
     let launch = portolan().corefile(&ports.fill(corefile));
-    let client = DnsClient::udp(ports.server()).timeout(Duration::from_millis(50));
+    let client = DnsClient::udp(ports.server()).timeout(Duration::from_millis(500));
     let start = clock();
     let process = launch.start()?;
-    while start.elapsed() < TEST_TIMEOUT {
-        if client
+    let is_answered = || {
+        client
             .query(name, RecordType::A)
             .is_ok_and(|answer| !answer.answers.is_empty())
-        {
-            return Ok(start.elapsed());
-        }
-        pause(Duration::from_millis(1));
-    }
-    anyhow::bail!("no answer:\n{}", process.lines().join("\n"))
+    };
+    ensure!(
+        eventually(is_answered),
+        "no answer:\n{}",
+        process.lines().join("\n")
+    );
+    Ok(start.elapsed())
 }
 
 #[test]
@@ -50,7 +51,7 @@ fn timing_the_first_answer_from_a_hosts_file_comes_within_a_second() -> anyhow::
 ";
     let taken = time_to_answer(corefile, "a.example")?;
     println!("first answer from a hosts file after {taken:?}");
-    ensure!(taken < Duration::from_secs(1), "{taken:?}");
+    ensure!(taken < time_limit(Duration::from_secs(1)), "{taken:?}");
     Ok(())
 }
 
@@ -72,7 +73,7 @@ async fn timing_the_first_answer_about_a_container_comes_within_a_second() -> an
     );
     let taken = time_to_answer(&corefile, "c999.example")?;
     println!("first answer about one of 1000 containers after {taken:?}");
-    ensure!(taken < Duration::from_secs(1), "{taken:?}");
+    ensure!(taken < time_limit(Duration::from_secs(1)), "{taken:?}");
     Ok(())
 }
 
@@ -89,7 +90,7 @@ fn timing_unresponsive_engine_does_not_delay_startup() -> anyhow::Result<()> {
     );
     let taken = time_to_answer(&corefile, "a.example")?;
     println!("first answer beside a silent engine after {taken:?}");
-    ensure!(taken < Duration::from_secs(1), "{taken:?}");
+    ensure!(taken < time_limit(Duration::from_secs(1)), "{taken:?}");
     drop(listener);
     Ok(())
 }

@@ -11,12 +11,12 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::LoadGenerator;
 use portolan_testkit::client::LoadPlan;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::http;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerPorts;
+use crate::server::ServerPorts;
 
 /// A server whose standard output is controlled by the test instead of being captured.
 struct UncapturedServer {
@@ -56,7 +56,7 @@ impl UncapturedServer {
             _directory: directory,
         };
         let client = DnsClient::udp(ports.server()).timeout(Duration::from_millis(200));
-        wait_for(|| client.query(&long_name(), RecordType::A).ok()).context("does not start")?;
+        eventually(|| client.query(&long_name(), RecordType::A).ok()).context("does not start")?;
         Ok(server)
     }
 
@@ -67,7 +67,7 @@ impl UncapturedServer {
             qtype: RecordType::A,
             rate,
             duration: Duration::from_secs(seconds),
-            timeout: Duration::from_secs(2),
+            timeout: Duration::from_secs(5),
         };
         let report = LoadGenerator::start(self.ports.server(), &plan, |_, _| Ok(()))?.wait();
         ensure!(report.lost == 0, "{} of {} lost", report.lost, report.sent);
@@ -92,7 +92,7 @@ impl UncapturedServer {
                 .success(),
             "gone already"
         );
-        let status = wait_for(|| self.child.try_wait().ok().flatten()).context("does not end")?;
+        let status = eventually(|| self.child.try_wait().ok().flatten()).context("does not end")?;
         ensure!(status.code() == Some(0), "{status}");
         Ok(())
     }
@@ -129,7 +129,7 @@ fn an_output_that_is_full_is_counted() -> anyhow::Result<()> {
     let mut server = UncapturedServer::start(Stdio::from(full))?;
     server.run_load(200, 1)?;
     let all = || server.dropped().ok().filter(|count| *count >= 200);
-    wait_for(all).context("lost lines are not counted")?;
+    eventually(all).context("lost lines are not counted")?;
     server.end()
 }
 
@@ -139,6 +139,6 @@ fn an_output_that_is_closed_is_counted() -> anyhow::Result<()> {
     drop(server.child.stdout.take());
     server.run_load(200, 1)?;
     let most = || server.dropped().ok().filter(|count| *count >= 190);
-    wait_for(most).context("lost lines are not counted")?;
+    eventually(most).context("lost lines are not counted")?;
     server.end()
 }

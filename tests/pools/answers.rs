@@ -6,27 +6,25 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
 
 use super::fixture::QUICK;
 use super::fixture::addresses;
 use super::fixture::await_addresses;
-use super::fixture::await_output;
 use super::fixture::corefile;
 use super::fixture::ensure_described;
 use super::service::FakeHttpService;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::ensure_rcode;
+use crate::server::TestServer;
 
 /// A zone that contains a pool's name and an alias of it.
 const ZONE: &str = "@ 300 SOA ns admin 1 60 60 600 300\n@ NS ns\nns A 192.0.2.53\nwww A 192.0.2.99\nwww TXT kept\nalias CNAME www\n";
 
 /// Starts a server without the zone, and one with it.
-fn both(pools: &str) -> anyhow::Result<[ServerFixture; 2]> {
+fn both(pools: &str) -> anyhow::Result<[TestServer; 2]> {
     let start = |zone| {
-        ServerFixture::start_with(&corefile(&format!("{zone}; {pools}")), |launch, _| {
+        TestServer::start_with(&corefile(&format!("{zone}; {pools}")), |launch, _| {
             launch.file("db", ZONE)
         })
     };
@@ -37,11 +35,10 @@ fn both(pools: &str) -> anyhow::Result<[ServerFixture; 2]> {
 fn explain_reports_a_backup_and_lists_dead_targets_first() -> anyhow::Result<()> {
     let port = free_port();
     let _backup = FakeHttpService::start("127.0.0.6", port)?;
-    let site = ServerFixture::start(&corefile(&format!(
+    let site = TestServer::start(&corefile(&format!(
         "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4 off; backup 127.0.0.5 127.0.0.6; check tcp {port}; {QUICK}; }}"
     )))?;
-    await_output(
-        &site,
+    site.await_output(
         "explain www.example.org",
         &["answers with a backup. 127.0.0.5 is down"],
     )
@@ -100,8 +97,7 @@ fn answers_follow_the_targets_and_the_name_always_exists() -> anyhow::Result<()>
                 .ttl
                 == 5
         );
-        await_output(
-            site,
+        site.await_output(
             "explain www.example.org",
             &[
                 "The answer comes from the pool www.example.org",
@@ -109,8 +105,7 @@ fn answers_follow_the_targets_and_the_name_always_exists() -> anyhow::Result<()>
             ],
         )?;
         ensure!(
-            await_output(
-                site,
+            site.await_output(
                 "pools",
                 &["127.0.0.2 1 up yes 1/1", "127.0.0.3 1 down no 0/1"]
             )? == Some(4)
@@ -130,9 +125,8 @@ fn answers_follow_the_targets_and_the_name_always_exists() -> anyhow::Result<()>
                 .ttl
                 == 5
         );
-        await_output(site, "status", &["No target of www.example.org is up."])?;
-        await_output(
-            site,
+        site.await_output("status", &["No target of www.example.org is up."])?;
+        site.await_output(
             "explain www.example.org",
             &["so its all_down setting applies"],
         )?;
@@ -197,17 +191,13 @@ fn reload_keeps_target_states_and_stops_unused_probes() -> anyhow::Result<()> {
             "pool www.example.org {{; target 127.0.0.2 127.0.0.3 127.0.0.4; check tcp {port}; {QUICK}; {more}; }}"
         ))
     };
-    let site = ServerFixture::start(&pool(""))?;
-    let reload = |text: String, count| {
-        site.rewrite(&text)?;
-        site.process.signal(Signal::SIGUSR1)?;
-        site.await_count("Reloading complete", count)
-    };
+    let site = TestServer::start(&pool(""))?;
+
     await_addresses(&site, "www", "127.0.0.2 127.0.0.3")?;
 
-    reload(pool("target 127.0.0.3 off"), 1)?;
+    site.reload(&pool("target 127.0.0.3 off"))?;
     ensure!(addresses(&site, "www")? == "127.0.0.2");
-    reload(corefile("whoami"), 2)?;
+    site.reload(&corefile("whoami"))?;
 
     pause(Duration::from_secs(1));
     let before = service.connections() + off.connections();

@@ -5,13 +5,13 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::free_port;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::corefile;
 use super::fixture::json;
 use super::service::FakeHttpService;
-use crate::cli::fixture::ServerFixture;
-use crate::publish::fixture::eventually;
 use crate::publish::peer::UpdateServerKind;
+use crate::server::TestServer;
 use crate::support::needs;
 
 #[test]
@@ -119,7 +119,7 @@ fn dns_check_evaluates_the_response_code() -> anyhow::Result<()> {
 /// the cause is empty.
 fn await_check_results(authority: &str, checks: &[(String, &str)]) -> anyhow::Result<()> {
     let pools = checks.iter().enumerate().map(|(number, (check, _))| format!("pool p{number}.example.org {{; target 127.0.0.1; check {check}; interval 1s; timeout 950ms; rise 1; fall 1; }};"));
-    let site = ServerFixture::start_with(&corefile(&pools.collect::<String>()), |launch, _| {
+    let site = TestServer::start_with(&corefile(&pools.collect::<String>()), |launch, _| {
         launch
             .file("ca.pem", authority)
             .env("SSL_CERT_FILE", "ca.pem")

@@ -7,14 +7,13 @@ use portolan_testkit::process::free_port;
 
 use super::fixture::addresses;
 use super::fixture::await_addresses;
-use super::fixture::await_output;
 use super::fixture::corefile;
 use super::service::FakeHttpService;
-use crate::cli::fixture::ServerFixture;
 use crate::docker::engine::DockerEngine;
 use crate::docker::engine::IMAGE;
 use crate::docker::engine::SOCKET;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -25,8 +24,7 @@ fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {
     let (site, engine) = start(&["127.0.0.2", "127.0.0.3"], port, "linger 0s")?;
 
     await_addresses(&site, "app", "127.0.0.2")?;
-    await_output(
-        &site,
+    site.await_output(
         "explain app.example.org",
         &["The check fails for container", "refused"],
     )?;
@@ -51,11 +49,11 @@ fn failing_check_of_the_only_container_is_reported_with_its_cause() -> anyhow::R
     let (site, _engine) = start(&["127.0.0.2"], port, "")?;
 
     for command in ["explain app.example.org", "pools", "status"] {
-        await_output(&site, command, &["container", "status 503"])?;
+        site.await_output(command, &["container", "status 503"])?;
     }
     super::fixture::ensure_described(&site, "/pools")?;
     service.respond("200 OK", "");
-    await_output(&site, "pools", &["No pools"]).map(drop)
+    site.await_output("pools", &["No pools"]).map(drop)
 }
 
 #[test]
@@ -81,7 +79,7 @@ fn a_real_container_keeps_the_address_whose_published_port_has_a_listener() -> a
         "docker-cluster {{; docker_socket {SOCKET}; label {label}; host_ip 127.0.0.2 127.0.0.3; }}"
     );
 
-    let outcome = ServerFixture::start(&corefile(&text))
+    let outcome = TestServer::start(&corefile(&text))
         .and_then(|site| await_addresses(&site, "app", "127.0.0.2"));
 
     engine.docker(&["kill", &id])?;
@@ -113,11 +111,7 @@ fn another_host_is_probed_only_if_the_configuration_allows_it() -> anyhow::Resul
 }
 
 /// Starts a server and one container with an HTTP check for each of `targets`.
-fn start(
-    targets: &[&str],
-    port: u16,
-    property: &str,
-) -> anyhow::Result<(ServerFixture, FakeEngine)> {
+fn start(targets: &[&str], port: u16, property: &str) -> anyhow::Result<(TestServer, FakeEngine)> {
     let engine = FakeEngine::in_temp_dir()?;
     for target in targets {
         let container = FakeContainer::new(target, "joyride.host.name", "app.example.org")
@@ -127,7 +121,7 @@ fn start(
             &format!("http:{port}/healthz interval=1s rise=1 fall=1"),
         ));
     }
-    let site = ServerFixture::start(&corefile(&format!(
+    let site = TestServer::start(&corefile(&format!(
         "docker-cluster {{; {}; host_ip 127.0.0.1; {property}; }}",
         engine.property()
     )))?;

@@ -6,10 +6,10 @@ use anyhow::ensure;
 use portolan_testkit::process::free_port;
 
 use super::fixture::await_addresses;
-use crate::cli::fixture::ServerFixture;
 use crate::docker::engine::DockerEngine;
 use crate::docker::engine::IMAGE;
 use crate::docker::engine::SOCKET;
+use crate::server::TestServer;
 use crate::support::needs;
 
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/pools");
@@ -28,8 +28,7 @@ fn two_services_a_dead_one_a_fallback_and_a_restart_of_all() -> anyhow::Result<(
     let text = text
         .replace(":1053", ":@dns")
         .replace("health :8080", "health 127.0.0.1:@health");
-    let start =
-        || ServerFixture::start_with(&text, |launch, _| launch.env("WEB_PORT", &services.0));
+    let start = || TestServer::start_with(&text, |launch, _| launch.env("WEB_PORT", &services.0));
     let site = start()?;
     await_addresses(&site, "www", "127.0.1.1 127.0.1.2")?;
 

@@ -3,13 +3,12 @@
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::run;
 use crate::console::schema::OpenApiDocument;
 use crate::observe::http::get;
-use crate::publish::fixture::eventually;
+use crate::server::TestServer;
 
 /// Pool properties that detect a state change within a second or two.
 pub(super) const QUICK: &str = "interval 500ms; timeout 450ms; fall 2";
@@ -20,7 +19,7 @@ pub(super) fn corefile(directives: &str) -> String {
 }
 
 /// Returns the sorted addresses of `label.example.org`. Panics on any rcode other than NOERROR.
-pub(super) fn addresses(site: &ServerFixture, label: &str) -> anyhow::Result<String> {
+pub(super) fn addresses(site: &TestServer, label: &str) -> anyhow::Result<String> {
     let mut found = Vec::new();
     for rtype in [RecordType::A, RecordType::AAAA] {
         let response = site
@@ -39,11 +38,7 @@ pub(super) fn addresses(site: &ServerFixture, label: &str) -> anyhow::Result<Str
 }
 
 /// Waits until `label.example.org` resolves to `wanted`.
-pub(super) fn await_addresses(
-    site: &ServerFixture,
-    label: &str,
-    wanted: &str,
-) -> anyhow::Result<()> {
+pub(super) fn await_addresses(site: &TestServer, label: &str, wanted: &str) -> anyhow::Result<()> {
     eventually(|| {
         let found = addresses(site, label)?;
         ensure!(
@@ -55,36 +50,13 @@ pub(super) fn await_addresses(
     })
 }
 
-/// Waits until the output of a `portolan` subcommand contains all `texts`, and returns its exit
-/// code.
-pub(super) fn await_output(
-    site: &ServerFixture,
-    command: &str,
-    texts: &[&str],
-) -> anyhow::Result<Option<i32>> {
-    let line = format!("{command} --at 127.0.0.1:{}", site.ports.health);
-    eventually(|| {
-        let ended = run(&line.split(' ').collect::<Vec<_>>(), &[])?;
-        let output = ended
-            .stdout
-            .split_whitespace()
-            .collect::<Vec<_>>()
-            .join(" ");
-        ensure!(
-            texts.iter().all(|text| output.contains(text)),
-            "no {texts:?} in {ended:?}"
-        );
-        Ok(ended.code)
-    })
-}
-
 /// Fetches `path` from the health port and parses it as JSON.
-pub(super) fn json(site: &ServerFixture, path: &str) -> anyhow::Result<Value> {
+pub(super) fn json(site: &TestServer, path: &str) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&get(site.ports.health, path)?.1)?)
 }
 
 /// Checks that the API response for `path` matches the OpenAPI schema.
-pub(super) fn ensure_described(site: &ServerFixture, path: &str) -> anyhow::Result<()> {
+pub(super) fn ensure_described(site: &TestServer, path: &str) -> anyhow::Result<()> {
     OpenApiDocument(json(site, "/api/v1/openapi.json")?).check(
         "get",
         path,

@@ -12,14 +12,13 @@ use serde_json::json;
 use super::fixture::QUICK;
 use super::fixture::addresses;
 use super::fixture::await_addresses;
-use super::fixture::await_output;
 use super::fixture::corefile;
 use super::fixture::ensure_described;
 use super::fixture::json;
 use super::service::FakeHttpService;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::ServerPorts;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -36,13 +35,13 @@ fn a_pool_follows_and_checks_the_addresses_of_a_host_name() -> anyhow::Result<()
             let _second = FakeHttpService::start("127.0.0.2", 80)?;
             let _spare = FakeHttpService::start("127.0.0.9", 80)?;
             await_addresses(site, "www", "127.0.0.2")?;
-            await_output(site, "pools", &["127.0.0.3 (web) 1 down"])?;
+            site.await_output("pools", &["127.0.0.3 (web) 1 down"])?;
 
             let fourth = FakeHttpService::start("127.0.0.4", 80)?;
             write_hosts(site, "127.0.0.4 web\n127.0.0.9 spare")?;
             await_addresses(site, "www", "127.0.0.4")?;
             site.await_count("target addresses changed", 1)?;
-            await_output(site, "status", &["All is well"])?;
+            site.await_output("status", &["All is well"])?;
             let hosts = &json(site, "/api/v1/pools")?["items"][0]["hosts"];
             ensure!(
                 hosts[0] == json!({ "name": "web", "addresses": ["127.0.0.4"], "error": null })
@@ -64,8 +63,8 @@ fn the_last_addresses_outlast_a_failed_lookup_and_a_reload() -> anyhow::Result<(
     };
     with_hosts("192.0.2.1 web\n2001:db8::1 web", &pool(30), |site| {
         write_hosts(site, "")?;
-        ensure!(await_output(site, "pools", &["web - unresolved"])? == Some(4));
-        await_output(site, "explain www.example.org", &["web cannot be resolved"])?;
+        ensure!(site.await_output("pools", &["web - unresolved"])? == Some(4));
+        site.await_output("explain www.example.org", &["web cannot be resolved"])?;
 
         site.rewrite(&pool(40))?;
         site.process.signal(Signal::SIGUSR1)?;
@@ -105,7 +104,7 @@ fn weights_off_and_all_down_apply_to_host_names() -> anyhow::Result<()> {
 pub(crate) fn with_hosts(
     hosts: &str,
     corefile: &str,
-    test: impl FnOnce(&ServerFixture) -> anyhow::Result<()> + Send,
+    test: impl FnOnce(&TestServer) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
     if !needs(&["ip", "mount", "unshare"]) || !needs_root() {
         return Ok(());
@@ -130,14 +129,14 @@ pub(crate) fn with_hosts(
             )
             .corefile(&ports.fill(corefile))
             .start()?;
-        let site = ServerFixture { ports, process };
+        let site = TestServer { ports, process };
         site.await_count("Portolan-", 1)?;
         test(&site)
     })
 }
 
 /// Replaces the hosts file of a server with a single write, since a bind mount hides a rename.
-pub(crate) fn write_hosts(site: &ServerFixture, hosts: &str) -> anyhow::Result<()> {
+pub(crate) fn write_hosts(site: &TestServer, hosts: &str) -> anyhow::Result<()> {
     let path = site.process.directory().join("hosts");
     let file = File::options().write(true).open(path)?;
     Ok(file.write_all_at(padded(hosts).as_bytes(), 0)?)

@@ -9,8 +9,8 @@ use super::fixture::await_addresses;
 use super::host_names::with_hosts;
 use super::service::FakeHttpService;
 use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run;
+use crate::server::TestServer;
 
 #[test]
 fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<()> {
@@ -29,7 +29,7 @@ fn every_flag_gives_a_corefile_that_answers_the_same_names() -> anyhow::Result<(
         "{checked:?}"
     );
 
-    let site = ServerFixture::start(&imported.stdout.replace(":5301", ":@dns"))?;
+    let site = TestServer::start(&imported.stdout.replace(":5301", ":@dns"))?;
     ensure!(addresses(&site, "static")? == "192.0.2.7");
     await_addresses(&site, "www", "127.0.0.2")?;
     for (name, rtype, count, first) in [

@@ -6,14 +6,15 @@ use anyhow::ensure;
 use portolan_testkit::netns::VirtualNetwork;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::fixture::addresses;
 use super::fixture::await_addresses;
 use super::fixture::corefile;
 use super::service::FakeHttpService;
-use crate::cli::fixture::ServerFixture;
-use crate::publish::fixture::eventually;
 use crate::publish::fixture::soak_time;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -42,7 +43,7 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
         format!("pool {name}.example.org {{; target {address}; check {check}; all_down nodata; }};")
     });
     network.namespace(0).enter(|| {
-        let site = ServerFixture::start(&corefile(&pools.concat()))?;
+        let site = TestServer::start(&corefile(&pools.concat()))?;
         // A failure right after a probe takes longest to detect.
         eventually(|| {
             ensure!(site.metric("portolan_checks_total")? >= 4.0);
@@ -59,7 +60,7 @@ fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() ->
         for (name, most) in [("refused", 14), ("silent", 20)] {
             await_addresses(&site, name, "")?;
             eprintln!("{name}: out after {:.2?}", died.elapsed());
-            ensure!(died.elapsed().as_secs() < most);
+            ensure!(died.elapsed() < time_limit(Duration::from_secs(most)));
         }
 
         // Loss shows only over many intervals: `just soak-pools`.

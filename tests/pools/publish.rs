@@ -3,18 +3,18 @@
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::Signal;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::await_output;
 use super::fixture::corefile;
 use super::fixture::json;
 use super::wan::await_metric;
 use super::wan::servers;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run;
 use crate::observe::http::get;
-use crate::publish::fixture::eventually;
 use crate::publish::mock::MockProviders;
 use crate::publish::mock::TOKEN;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 
 #[test]
 fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Result<()> {
@@ -23,7 +23,7 @@ fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Resu
     };
     let (_services, url) = servers(&[("200 OK", "192.0.2.1")])?;
     let text = |more| configuration(&mock, &url, "wan4", more);
-    let site = ServerFixture::start_with(&text(""), |launch, _| launch.file("token", TOKEN))?;
+    let site = TestServer::start_with(&text(""), |launch, _| launch.file("token", TOKEN))?;
     let reload = |more, count| {
         site.rewrite(&text(more))?;
         site.process.signal(Signal::SIGUSR1)?;
@@ -71,7 +71,7 @@ fn the_esddns_deployment_answers_on_its_ports_and_counts_only_writes() -> anyhow
     // only changes its TTL.
     mock.control("gandi", "add home.example.org A 192.0.2.66")?;
     for (ttl, updates) in [("300", 1.0), ("300", 0.0), ("900", 0.0)] {
-        let site = ServerFixture::start_with(&text, |launch, _| {
+        let site = TestServer::start_with(&text, |launch, _| {
             launch
                 .file("token", TOKEN)
                 .env("RECORD_NAME_ROOT", "home")
@@ -110,7 +110,7 @@ fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
         };
         let (services, url) = servers(&[("200 OK", "192.0.2.1")])?;
         let text = configuration(&mock, &url, target, more);
-        let filled = crate::cli::fixture::ServerPorts::choose().fill(&text);
+        let filled = ServerPorts::choose().fill(&text);
         run(
             &["publish", "--once"],
             &[("Corefile", &filled), ("token", TOKEN)],
@@ -118,8 +118,8 @@ fn a_name_stays_as_it_is_until_the_address_is_known() -> anyhow::Result<()> {
         .ensure_code(0)?;
 
         services[0].respond("500 Broken", "");
-        let site = ServerFixture::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
-        await_output(&site, "publish", &["home.example.org. waiting"])?;
+        let site = TestServer::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
+        site.await_output("publish", &["home.example.org. waiting"])?;
         ensure!(mock.values("gandi", "home")? == "A 192.0.2.1");
 
         services[0].respond("200 OK", "192.0.2.2");
@@ -141,8 +141,7 @@ fn a_restart_that_finds_one_family_keeps_the_record_of_the_other() -> anyhow::Re
         };
         let (_services, url) = servers(&[("200 OK", "192.0.2.2")])?;
         for (target, more) in [("192.0.2.1 2001:db8::1", ""), (target, more)] {
-            let text = crate::cli::fixture::ServerPorts::choose()
-                .fill(&configuration(&mock, &url, target, more));
+            let text = ServerPorts::choose().fill(&configuration(&mock, &url, target, more));
             run(
                 &["publish", "--once"],
                 &[("Corefile", &text), ("token", TOKEN)],
@@ -172,10 +171,11 @@ fn a_name_of_traefik_waits_for_the_public_address_and_holds_up_no_other() -> any
         directory.path().display(),
         mock.directive("gandi", "names all; zone example.org")
     ));
-    let site = ServerFixture::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
+    let site = TestServer::start_with(&text, |launch, _| launch.file("token", TOKEN))?;
 
     mock.await_values("gandi", "home", "A 192.0.2.1")?;
-    await_output(&site, "publish", &["nas.example.org. waiting"]).map(drop)
+    site.await_output("publish", &["nas.example.org. waiting"])
+        .map(drop)
 }
 
 /// Returns a Corefile that publishes a pool with one target. `more` is added to the publisher.

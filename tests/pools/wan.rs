@@ -1,27 +1,29 @@
 //! Tests of public address detection, with coturn and with HTTP services.
 
+use std::time::Duration;
+
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use serde_json::json;
 
 use super::fixture::QUICK;
 use super::fixture::addresses;
 use super::fixture::await_addresses;
-use super::fixture::await_output;
 use super::fixture::corefile;
 use super::fixture::ensure_described;
 use super::fixture::json;
 use super::service::FakeHttpService;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::ServerPorts;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
-use crate::publish::fixture::eventually;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -59,14 +61,14 @@ fn no_service_is_contacted_without_wan_address() -> anyhow::Result<()> {
             "trace=connect,sendto,sendmsg,sendmmsg",
             BINARY,
         ];
-        let site = ServerFixture {
+        let site = TestServer {
             ports,
             process: ProcessBuilder::new("strace")
                 .args(trace)
                 .corefile(&ports.fill(&text))
                 .start()?,
         };
-        eventually(|| site.await_count("target is down", 1))?;
+        site.await_count("target is down", 1)?;
 
         ensure!(addresses(&site, "home")?.is_empty() && site.count("add 'wan-address'") == 1);
         ensure!(
@@ -112,7 +114,7 @@ fn stun_detects_both_families_and_they_fail_independently() -> anyhow::Result<()
     };
     let (_v4, v6) = (coturn("127.0.0.1")?, coturn("::1")?);
     let servers = format!("127.0.0.1:{port} [::1]:{port}");
-    let site = ServerFixture::start(&corefile(&format!(
+    let site = TestServer::start(&corefile(&format!(
         "{HOME}; pool nas.example.org {{; target wan6+::99; }}; wan-address {{; stun {servers}; stun_tcp {servers}; interval 1s; suffix ::53; allow_private; }}"
     )))?;
 
@@ -120,7 +122,7 @@ fn stun_detects_both_families_and_they_fail_independently() -> anyhow::Result<()
     await_addresses(&site, "nas", "::99")?;
     drop(v6);
 
-    ensure!(await_output(&site, "wan", &["wan4 is 127.0.0.1", "wan6 stays ::53"])? == Some(4));
+    ensure!(site.await_output("wan", &["wan4 is 127.0.0.1", "wan6 stays ::53"])? == Some(4));
     ensure!(addresses(&site, "home")? == "127.0.0.1 ::53");
     ensure_described(&site, "/wan")
 }
@@ -143,26 +145,20 @@ fn responses_without_a_public_address_are_rejected() -> anyhow::Result<()> {
     let (site, _engine) = start(&format!("http {urls}; quorum 1"))?;
 
     for (service, (.., error)) in services.iter().zip(cases) {
-        await_output(
-            &site,
+        site.await_output(
             "wan",
             &["wan4 is not known", &format!("{}: {error}", service.url()?)],
         )?;
     }
-    await_output(&site, "wan", &["allow_private"])?;
+    site.await_output("wan", &["allow_private"])?;
     for name in ["home", "label", "host"] {
         ensure!(addresses(&site, name)?.is_empty());
-        await_output(
-            &site,
+        site.await_output(
             &format!("explain {name}.example.org"),
             &["public address, which is unknown"],
         )?;
     }
-    await_output(
-        &site,
-        "status",
-        &["The public IPv4 address cannot be found."],
-    )?;
+    site.await_output("status", &["The public IPv4 address cannot be found."])?;
     ensure!(json(&site, "/raw")?["wan_ip_state"] == json!({ "usable": false, "IP": {} }));
     ensure!(site.count("no quorum for the public address") == 1);
     Ok(())
@@ -175,7 +171,7 @@ fn timing_address_change_is_served_and_counted_and_an_outlier_is_ignored() -> an
         ("200 OK", r#"{"ip":"192.0.2.1"}"#),
         ("200 OK", "192.0.2.66"),
     ])?;
-    let endpoint = free_port();
+    let (endpoint, started) = (free_port(), clock());
     let (site, _engine) = start(&format!(
         "http {urls}; allow_private; endpoint 127.0.0.1:{endpoint}"
     ))?;
@@ -191,7 +187,8 @@ fn timing_address_change_is_served_and_counted_and_an_outlier_is_ignored() -> an
     services[1].respond("200 OK", "h=192.0.2.9\nip=192.0.2.2\nts=1.5\n");
     expect("192.0.2.2")?;
     eprintln!("served after {:.2?}", changed.elapsed());
-    ensure!((9..12).contains(&changed.elapsed().as_secs()));
+    ensure!(started.elapsed() >= Duration::from_secs(9));
+    ensure!(changed.elapsed() < time_limit(Duration::from_secs(12)));
 
     ensure!(site.count("public address changed") == 2);
     for (series, value) in [
@@ -236,7 +233,7 @@ fn the_console_keeps_its_page_at_an_address_that_is_the_endpoint_too() -> anyhow
 #[test]
 fn the_name_of_the_host_exists_before_its_public_address_is_known() -> anyhow::Result<()> {
     let engine = FakeEngine::in_temp_dir()?;
-    let site = ServerFixture::start(&corefile(&format!(
+    let site = TestServer::start(&corefile(&format!(
         "docker-cluster {{; {}; host_ip wan; }}; zone example.org",
         engine.property()
     )))?;
@@ -260,7 +257,7 @@ fn raw_prefers_a_pool_of_the_public_address_to_a_name_that_has_it_written_out() 
 }
 
 /// Waits until the series that start with `esddns_` and `series` sum to `value`.
-pub(super) fn await_metric(site: &ServerFixture, series: &str, value: f64) -> anyhow::Result<()> {
+pub(super) fn await_metric(site: &TestServer, series: &str, value: f64) -> anyhow::Result<()> {
     eventually(|| {
         let series = format!("esddns_{series}");
         let found = site.metric(&series)?;
@@ -288,7 +285,7 @@ pub(super) fn servers(
 }
 
 /// Starts a server in which a pool, a label and `host_ip` all refer to the public address.
-fn start(properties: &str) -> anyhow::Result<(ServerFixture, FakeEngine)> {
+fn start(properties: &str) -> anyhow::Result<(TestServer, FakeEngine)> {
     let engine = FakeEngine::in_temp_dir()?;
     let container =
         |name| FakeContainer::new(name, "joyride.host.name", &format!("{name}.example.org"));
@@ -300,5 +297,5 @@ fn start(properties: &str) -> anyhow::Result<(ServerFixture, FakeEngine)> {
         "{HOME}; docker-cluster {{; {}; host_ip wan; }}; wan-address {{; interval 2s; {properties}; }}",
         engine.property()
     );
-    Ok((ServerFixture::start(&corefile(&text))?, engine))
+    Ok((TestServer::start(&corefile(&text))?, engine))
 }

@@ -7,20 +7,20 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
+use portolan_testkit::wait::eventually;
 
 use super::await_cleared;
 use super::await_raised;
-use crate::cli::fixture::ServerFixture;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::publish::fixture::container;
-use crate::publish::fixture::eventually;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
 /// A cluster member on its own loopback address, with its own engine.
 struct TestMember {
-    site: ServerFixture,
+    site: TestServer,
     engine: EngineFixture,
     /// The properties that stay the same on a reload.
     fixed: String,
@@ -40,11 +40,10 @@ impl TestMember {
 
     fn with(fixed: String, properties: &str) -> anyhow::Result<Self> {
         let engine = EngineFixture::start()?;
-        let site =
-            ServerFixture::start_with(&corefile(&engine, &fixed, properties), |launch, _| {
-                let launch = launch.file("one", "1111111111111111");
-                launch.file("two", "2222222222222222")
-            })?;
+        let site = TestServer::start_with(&corefile(&engine, &fixed, properties), |launch, _| {
+            let launch = launch.file("one", "1111111111111111");
+            launch.file("two", "2222222222222222")
+        })?;
         Ok(Self {
             site,
             engine,

@@ -24,9 +24,9 @@ use tempfile::TempDir;
 
 use super::await_cleared;
 use super::await_raised;
-use crate::cli::fixture::ServerFixture;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::skip;
@@ -76,7 +76,7 @@ fn a_socket_without_permission_names_its_mode_or_its_group() -> anyhow::Result<(
     // The server would join the group of a socket that exists at startup.
     engine.0.end();
     fs::remove_file(&path)?;
-    let site = ServerFixture::start_with(
+    let site = TestServer::start_with(
         &corefile(&engine.host(), "host_ip 192.0.2.10"),
         |launch, _| launch.args(["--user", "65534:65534"]),
     )?;
@@ -95,7 +95,7 @@ fn each_tls_error_has_its_own_remedy() -> anyhow::Result<()> {
     let (ours, theirs) = (TestAuthority::new()?, TestAuthority::new()?);
     let certificates = TempDir::new()?;
     let directory = certificates.path().display().to_string();
-    let site = ServerFixture::start_with(
+    let site = TestServer::start_with(
         &corefile("https://127.0.0.1:@ready", "host_ip 192.0.2.10"),
         |launch, _| launch.env("DOCKER_CERT_PATH", &directory),
     )?;
@@ -363,13 +363,13 @@ fn a_missing_host_address_and_that_of_a_container_bridge_are_problems() -> anyho
     let engine = EngineFixture::start()?;
     engine.run("web", APP);
     host.enter(|| {
-        let site = ServerFixture::start(&corefile(&engine.host(), ""))?;
+        let site = TestServer::start(&corefile(&engine.host(), ""))?;
         await_raised(&site, "no_host_address", "HOSTIP")?;
         add_uplink(&host, "br-0123456789ab", "172.18.0.1")?;
         await_cleared(&site, "no_host_address")?;
         await_raised(&site, "wrong_host_address", "HOSTIP")?;
 
-        let configured = ServerFixture::start(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
+        let configured = TestServer::start(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
         configured.ports.await_address(APP, [192, 0, 2, 10])?;
         ensure!(
             configured.count("container bridge") == 0,
@@ -398,7 +398,7 @@ fn names_that_point_to_the_own_container_are_a_problem_until_the_address_is_set(
     let own = FakeContainer::new("portolan", "a", "b").in_network("bridge", "172.17.0.5");
     engine.0.control().put(own);
     host.enter(|| {
-        let site = ServerFixture::start(&corefile(&engine.host(), ""))?;
+        let site = TestServer::start(&corefile(&engine.host(), ""))?;
         let problem = await_raised(&site, "wrong_host_address", "HOSTIP")?;
         ensure!(problem["severity"] == "critical" && problem["subject"] == "172.17.0.5");
         site.rewrite(&corefile(&engine.host(), "host_ip 192.0.2.10"))?;
@@ -417,7 +417,7 @@ fn with_target_container_the_host_address_is_a_problem_while_a_name_uses_it() ->
     let control = engine.0.control();
     control.put(FakeContainer::new("c1", LABEL, APP).in_network("lan", "192.168.1.20"));
     host.enter(|| {
-        let site = ServerFixture::start(&corefile(&engine.host(), "target container\nlinger 0s"))?;
+        let site = TestServer::start(&corefile(&engine.host(), "target container\nlinger 0s"))?;
         site.ports.await_address(APP, [192, 168, 1, 20])?;
         let status = api_get(&site, "status")?;
         ensure!(status["state"] == "healthy", "{status:#}");

@@ -13,15 +13,15 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::await_cleared;
 use super::await_raised;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::ServerPorts;
 use crate::console::lists::api_get;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -30,8 +30,8 @@ const HOST: &str = "192.0.2.1 nas.example.org\n";
 const TRAEFIK: &str = "traefik-externals {\ndirectory routers\nenv_file env\nhost_ip 192.0.2.10\n}";
 
 /// Starts a server with these directives, and these files in its directory.
-pub(super) fn serve(directives: &str, files: &[(&str, &str)]) -> anyhow::Result<ServerFixture> {
-    ServerFixture::start_with(&corefile(directives), |launch, _| {
+pub(super) fn serve(directives: &str, files: &[(&str, &str)]) -> anyhow::Result<TestServer> {
+    TestServer::start_with(&corefile(directives), |launch, _| {
         files
             .iter()
             .fold(launch, |launch, (name, text)| launch.file(name, text))
@@ -44,16 +44,16 @@ pub(super) fn corefile(directives: &str) -> String {
 }
 
 /// Replaces a file in the directory of a server.
-pub(super) fn write(site: &ServerFixture, name: &str, text: &str) -> anyhow::Result<()> {
+pub(super) fn write(site: &TestServer, name: &str, text: &str) -> anyhow::Result<()> {
     let directory = site.process.directory();
     fs::write(directory.join(".draft"), text)?;
     Ok(fs::rename(directory.join(".draft"), directory.join(name))?)
 }
 
 /// Waits until `status` reports the server as healthy.
-pub(super) fn await_healthy(site: &ServerFixture) -> anyhow::Result<()> {
+pub(super) fn await_healthy(site: &TestServer) -> anyhow::Result<()> {
     let is_healthy = || (api_get(site, "status").ok()?["state"] == "healthy").then_some(());
-    wait_for(is_healthy).with_context(|| format!("{:#?}", api_get(site, "status")))
+    eventually(is_healthy).with_context(|| format!("{:#?}", api_get(site, "status")))
 }
 
 fn router(rule: &str) -> String {
@@ -65,9 +65,9 @@ fn set_mode(path: &Path, mode: u32) -> anyhow::Result<()> {
 }
 
 /// Starts a server that reads a hosts file as a user without privileges.
-fn serve_unprivileged(file: &Path) -> anyhow::Result<ServerFixture> {
+fn serve_unprivileged(file: &Path) -> anyhow::Result<TestServer> {
     let corefile = corefile(&format!("hosts {} {{\nreload 100ms\n}}", file.display()));
-    ServerFixture::start_with(&corefile, |launch, _| {
+    TestServer::start_with(&corefile, |launch, _| {
         launch.args(["--user", "65534:65534"])
     })
 }
@@ -345,7 +345,7 @@ fn a_mounted_file_that_is_replaced_on_the_host_is_a_problem() -> anyhow::Result<
     });
     let process = launch.file("lists/plain", "").file("env", "").start()?;
     process.wait_for_line("Portolan-")?;
-    let site = ServerFixture { ports, process };
+    let site = TestServer { ports, process };
 
     // Neither a rename without a mount nor an edit in place is a problem.
     write(&site, "lists/plain", "192.0.2.2 plain.example.org\n")?;

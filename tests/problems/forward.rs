@@ -19,7 +19,6 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::tls::TestAuthority;
@@ -28,14 +27,15 @@ use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::upstream::ReceivedQuery;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
 
 use super::await_cleared;
 use super::await_raised;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::ensure_rcode;
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 use crate::support::needs;
 
 const ANSWER: [u8; 4] = [192, 0, 2, 1];
@@ -78,7 +78,7 @@ fn one_failing_domain_does_not_mark_an_upstream_down_but_many_do() -> anyhow::Re
             site.ports
                 .address(&format!("n{number}.r{round}.broken.example"))?;
         }
-        wait_for(|| (controls() >= round).then_some(())).context("no control query")?;
+        eventually(|| (controls() >= round).then_some(())).context("no control query")?;
     }
     ensure_down(&site, 0)?;
     ensure!(site.count("upstream is down") == 0, "{}", site.output());
@@ -150,7 +150,7 @@ fn each_tls_failure_has_its_own_remedy() -> anyhow::Result<()> {
             "forward . tls://{} {{\n tls ca.pem\n tls_servername {NAME}\n}}",
             front.addr()
         );
-        let site = ServerFixture::start_with(&corefile(&lines), |launch, _| {
+        let site = TestServer::start_with(&corefile(&lines), |launch, _| {
             launch.file("ca.pem", authority.pem())
         })?;
         site.ports.address("www.example.org")?;
@@ -255,7 +255,7 @@ fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Resul
         ])
         .start()?;
     let is_serving = || DnsClient::udp(router).query("a.org", RecordType::A).ok();
-    wait_for(is_serving).context("dnsmasq does not serve")?;
+    eventually(is_serving).context("dnsmasq does not serve")?;
     site.ports.await_address("before.org", ANSWER)?;
     site.ports.address("x.lan")?;
     await_raised(&site, "loop", "sends queries back")?;
@@ -265,7 +265,7 @@ fn a_loop_for_some_names_ends_and_leaves_the_upstream_healthy() -> anyhow::Resul
         pause(Duration::from_secs(2));
         (looping() == before).then_some(before)
     };
-    let count = wait_for(has_ended).context("queries keep circling")?;
+    let count = eventually(has_ended).context("queries keep circling")?;
     ensure!((1..20).contains(&count), "{:#?}", dnsmasq.lines());
     ensure_down(&site, 0)?;
     site.ports.await_address("after.org", ANSWER)
@@ -283,7 +283,7 @@ fn an_upstream_without_tcp_is_a_problem_until_a_connection_succeeds() -> anyhow:
         site.ports.address("www.example.org").ok()?;
         (site.count("upstream_tcp_fails") > 0).then_some(())
     };
-    wait_for(is_reported).context("failed connections are not reported")?;
+    eventually(is_reported).context("failed connections are not reported")?;
     await_raised(&site, "upstream_tcp_fails", "Allow TCP")?;
 
     runtime.block_on(upstream.stop());
@@ -317,7 +317,7 @@ fn a_lack_of_descriptors_is_a_problem_until_the_limit_is_raised() -> anyhow::Res
     await_raised(&site, "listener_failed", "limit of open files")?;
     await_raised(&site, "no_sockets", "limit of open files")?;
     await_cleared(&site, "listener_failed")?;
-    let recovered = wait_for(|| {
+    let recovered = eventually(|| {
         site.ports
             .address(&format!("n{}.example.org", upstream.count()))
             .ok()?;
@@ -375,17 +375,17 @@ pub(super) fn corefile(lines: &str) -> String {
 }
 
 /// Reloads the Corefile, and waits until that is done.
-pub(super) fn reload(site: &ServerFixture) -> anyhow::Result<()> {
+pub(super) fn reload(site: &TestServer) -> anyhow::Result<()> {
     let before = site.count("Reloading complete");
     site.process.signal(Signal::SIGUSR1)?;
     site.await_count("Reloading complete", before + 1)
 }
 
-fn start(lines: &str) -> anyhow::Result<ServerFixture> {
-    ServerFixture::start(&corefile(lines))
+fn start(lines: &str) -> anyhow::Result<TestServer> {
+    TestServer::start(&corefile(lines))
 }
 
-fn ensure_down(site: &ServerFixture, count: usize) -> anyhow::Result<()> {
+fn ensure_down(site: &TestServer, count: usize) -> anyhow::Result<()> {
     let status = api_get(site, "status")?;
     ensure!(status["upstreams_down"] == count, "{status:#}");
     Ok(())

@@ -8,11 +8,12 @@ use portolan_testkit::kubernetes::objects::ingress;
 use portolan_testkit::kubernetes::objects::object;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::Signal;
+use portolan_testkit::wait::eventually;
 
 use super::await_cleared;
 use super::await_raised;
-use crate::cli::fixture::ServerFixture;
 use crate::console::lists::api_get;
+use crate::server::TestServer;
 
 #[test]
 fn a_failing_api_server_is_a_problem_with_a_remedy_for_its_cause() -> anyhow::Result<()> {
@@ -62,7 +63,7 @@ fn a_lost_address_is_a_problem_beyond_its_hold_until_there_is_a_new_one() -> any
     site.ports.await_address("a.example.org", [192, 0, 2, 1])?;
     api.put(&ingress("a", "a.example.org", ""));
     await_raised(&site, "kubernetes_address_lost", "Ingress prod/a")?;
-    crate::publish::fixture::eventually(|| {
+    eventually(|| {
         ensure!(site.ports.address("a.example.org")?.is_none());
         Ok(())
     })?;
@@ -84,13 +85,13 @@ fn more_objects_than_are_read_are_a_problem() -> anyhow::Result<()> {
     await_cleared(&site, "kubernetes_too_many_objects")
 }
 
-fn start(api: &FakeKubernetes, properties: &str) -> anyhow::Result<ServerFixture> {
-    ServerFixture::start_with(&corefile(properties), |launch, _| {
+fn start(api: &FakeKubernetes, properties: &str) -> anyhow::Result<TestServer> {
+    TestServer::start_with(&corefile(properties), |launch, _| {
         launch.file("kubeconfig", &api.kubeconfig())
     })
 }
 
-fn reload(site: &ServerFixture, properties: &str) -> anyhow::Result<()> {
+fn reload(site: &TestServer, properties: &str) -> anyhow::Result<()> {
     site.rewrite(&corefile(properties))?;
     site.process.signal(Signal::SIGUSR1)
 }

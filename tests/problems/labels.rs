@@ -4,6 +4,7 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::docker::FakeService;
 use portolan_testkit::process::Signal;
+use portolan_testkit::wait::eventually;
 
 use super::await_cleared;
 use super::await_raised;
@@ -12,11 +13,10 @@ use super::docker::LABEL;
 use super::docker::add_uplink;
 use super::docker::corefile;
 use super::docker::isolated_host;
-use crate::cli::fixture::ServerFixture;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::observe::explain::await_explanation;
-use crate::publish::fixture::eventually;
+use crate::server::TestServer;
 
 const TARGET: &str = "portolan.target";
 const HOST: [u8; 4] = [192, 0, 2, 10];
@@ -110,7 +110,7 @@ fn allowed_zones_lift_the_refusal_and_exclude_other_names() -> anyhow::Result<()
         let properties = format!("host_ip 192.0.2.10\n{DENY}\nlabel_allowed_zones {zones}");
         corefile(&engine.host(), &properties)
     };
-    let site = ServerFixture::start(&with("dev"))?;
+    let site = TestServer::start(&with("dev"))?;
     site.ports.await_address("a.dev", ELSEWHERE)?;
     await_raised(&site, "name_not_allowed", "the name app.lan")?;
     await_explanation(
@@ -136,7 +136,7 @@ fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()
     let engine = EngineFixture::start()?;
     engine.run_with("app", &[(LABEL, "*.dev"), (TARGET, "192.168.1.10")]);
     host.enter(|| {
-        let site = ServerFixture::start(&corefile(&engine.host(), &format!("{DENY}\nlinger 0s")))?;
+        let site = TestServer::start(&corefile(&engine.host(), &format!("{DENY}\nlinger 0s")))?;
         await_raised(&site, "name_not_allowed", "*.dev")?;
         add_uplink(&host, "eth0", "192.168.1.10")?;
         site.ports.await_address("a.dev", [192, 168, 1, 10])?;
@@ -148,7 +148,7 @@ fn names_are_screened_again_when_the_host_address_changes() -> anyhow::Result<()
 }
 
 /// Waits until `explain` gives the refusal of `label` as the cause of the answer for `name`.
-fn await_left_out(site: &ServerFixture, name: &str, label: &str) -> anyhow::Result<()> {
+fn await_left_out(site: &TestServer, name: &str, label: &str) -> anyhow::Result<()> {
     eventually(|| {
         let explanation = api_get(site, &format!("explain?name={name}"))?;
         let clause = format!("{label} is rejected because");

@@ -20,8 +20,8 @@ use super::await_raised;
 use super::files::await_healthy;
 use super::forward::corefile;
 use super::forward::reload;
-use crate::cli::fixture::ServerFixture;
 use crate::console::lists::api_get;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::skip;
 
@@ -30,7 +30,7 @@ const NAME: &str = "dns.example.org";
 #[test]
 fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
     isolated(|ip| {
-        let site = ServerFixture::start(&corefile(
+        let site = TestServer::start(&corefile(
             "bind 127.0.0.53 ::1\nready 127.0.0.53:@ready\nwhoami",
         ))?;
         await_raised(&site, "address_missing", "127.0.0.53")?;
@@ -52,7 +52,7 @@ fn an_address_is_served_once_the_host_has_it() -> anyhow::Result<()> {
 fn an_interface_is_served_once_it_exists_and_has_an_address() -> anyhow::Result<()> {
     isolated(|ip| {
         let site =
-            ServerFixture::start(".:@dns {\n bind lan0\n health 127.0.0.1:@health\n whoami\n}\n")?;
+            TestServer::start(".:@dns {\n bind lan0\n health 127.0.0.1:@health\n whoami\n}\n")?;
         await_raised(&site, "interface_missing", "lan0")?;
         await_raised(&site, "no_listener", "lan0")?;
         ip("link add lan0 up type veth peer name lan1")?;
@@ -75,7 +75,7 @@ fn an_interface_is_served_once_it_exists_and_has_an_address() -> anyhow::Result<
 
 #[test]
 fn changed_socket_options_are_a_notice() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile("multisocket 1\nwhoami"))?;
+    let site = TestServer::start(&corefile("multisocket 1\nwhoami"))?;
     site.rewrite(&corefile("multisocket 2\nwhoami"))?;
     reload(&site)?;
     await_raised(&site, "socket_options_pending", "Restart")?;
@@ -96,7 +96,7 @@ fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
         (Some(&cut), "key.pem"),
         (None, "Create the file"),
     ] {
-        let site = ServerFixture::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
+        let site = TestServer::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
             let launch = launch.file("cert.pem", &new.certificate);
             key.iter()
                 .fold(launch, |launch, key| launch.file("key.pem", key))
@@ -114,7 +114,7 @@ fn the_server_starts_with_a_half_renewed_certificate() -> anyhow::Result<()> {
 fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::Result<()> {
     let (authority, port) = (TestAuthority::new()?, free_port());
     let good = authority.issue(&[NAME], CertificateValidity::Current)?;
-    let site = ServerFixture::start_with(&encrypted(port, "key.pem"), |launch, _| {
+    let site = TestServer::start_with(&encrypted(port, "key.pem"), |launch, _| {
         launch
             .file("cert.pem", &good.certificate)
             .file("key.pem", &good.key)
@@ -152,7 +152,7 @@ fn a_certificate_is_a_problem_while_it_is_unreadable_or_not_valid() -> anyhow::R
 fn a_certificate_without_its_chain_is_mentioned_but_healthy() -> anyhow::Result<()> {
     let (known, unknown) = (TestAuthority::new()?, TestAuthority::new()?);
     let leaf = unknown.issue(&[NAME], CertificateValidity::Current)?;
-    let site = ServerFixture::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
+    let site = TestServer::start_with(&encrypted(free_port(), "key.pem"), |launch, _| {
         launch
             .env("SSL_CERT_FILE", "roots.pem")
             .file("roots.pem", known.pem())
@@ -183,7 +183,7 @@ fn a_missing_dnstap_collector_is_a_problem_until_it_listens() -> anyhow::Result<
         return Ok(());
     }
     let port = free_port();
-    let site = ServerFixture::start(&corefile(&format!("dnstap tcp://127.0.0.1:{port}\nwhoami")))?;
+    let site = TestServer::start(&corefile(&format!("dnstap tcp://127.0.0.1:{port}\nwhoami")))?;
     await_raised(&site, "dnstap_fails", "a collector listens")?;
     let arguments = format!("-t protobuf:dnstap.Dnstap -w tap -a 127.0.0.1 -p {port}");
     let _collector = ProcessBuilder::new("fstrm_capture")
@@ -212,7 +212,7 @@ fn isolated(
     namespace.enter(|| test(&ip))
 }
 
-fn ensure_served(site: &ServerFixture, host: &str) -> anyhow::Result<()> {
+fn ensure_served(site: &TestServer, host: &str) -> anyhow::Result<()> {
     let address = format!("{host}:{}", site.ports.dns).parse()?;
     for client in [DnsClient::udp(address), DnsClient::tcp(address)] {
         client.query("www.example.org", RecordType::A)?;
@@ -227,7 +227,7 @@ fn encrypted(port: u16, key: &str) -> String {
     )
 }
 
-fn install(site: &ServerFixture, identity: &PemIdentity) -> anyhow::Result<()> {
+fn install(site: &TestServer, identity: &PemIdentity) -> anyhow::Result<()> {
     let directory = site.process.directory();
     fs::write(directory.join("cert.pem"), &identity.certificate)?;
     Ok(fs::write(directory.join("key.pem"), &identity.key)?)

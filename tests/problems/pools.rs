@@ -6,11 +6,11 @@ use portolan_testkit::process::free_port;
 
 use super::await_cleared;
 use super::await_raised;
-use crate::cli::fixture::ServerFixture;
 use crate::console::lists::api_get;
 use crate::pools::host_names::with_hosts;
 use crate::pools::host_names::write_hosts;
 use crate::pools::service::FakeHttpService;
+use crate::server::TestServer;
 
 #[test]
 fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> anyhow::Result<()> {
@@ -21,7 +21,7 @@ fn targets_that_are_down_are_problems_across_a_reload_until_they_are_up() -> any
              interval 500ms; timeout 450ms; fall 1; ttl {ttl}; }}"
         ))
     };
-    let site = ServerFixture::start(&pool(30))?;
+    let site = TestServer::start(&pool(30))?;
     await_raised(&site, "all_down", "127.0.0.3 is down")?;
 
     site.rewrite(&pool(40))?;
@@ -71,7 +71,7 @@ fn a_host_name_with_more_than_32_addresses_is_truncated() -> anyhow::Result<()> 
 
 #[test]
 fn removing_a_pool_clears_its_problems() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile("pool home.example.org {; target wan; }"))?;
+    let site = TestServer::start(&corefile("pool home.example.org {; target wan; }"))?;
     await_raised(&site, "no_public_address", "Add wan-address")?;
     site.rewrite(&corefile("whoami"))?;
     site.process.signal(Signal::SIGUSR1)?;
@@ -83,7 +83,7 @@ fn a_public_address_without_a_quorum_has_a_remedy_for_each_cause() -> anyhow::Re
     let one = FakeHttpService::start("127.0.0.1", 0)?;
     let other = FakeHttpService::start("127.0.0.1", 0)?;
     one.respond("503 Unavailable", "");
-    let site = ServerFixture::start(&corefile(&format!(
+    let site = TestServer::start(&corefile(&format!(
         "pool home.example.org {{; target wan; }}; \
          wan-address {{; http {} {}; interval 1s; allow_private; }}",
         one.url()?,

@@ -12,24 +12,27 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::process::clock;
+use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::await_cleared;
 use super::await_raised;
 use crate::cli::fixture::BINARY;
 use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::ServerPorts;
 use crate::cli::fixture::run;
 use crate::cli::fixture::run_to_completion;
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 
@@ -49,14 +52,14 @@ fn corefile(lines: &str) -> String {
     )
 }
 
-fn command(site: &ServerFixture, words: &[&str]) -> anyhow::Result<CommandOutput> {
+fn command(site: &TestServer, words: &[&str]) -> anyhow::Result<CommandOutput> {
     let at = format!("127.0.0.1:{}", site.ports.health);
     run(&[words, &["--at", &at]].concat(), &[])
 }
 
 #[test]
 fn a_problem_shows_in_status_explain_the_page_the_metric_and_the_log() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile(""))?;
+    let site = TestServer::start(&corefile(""))?;
     site.rewrite(&corefile("errors"))?;
     let problem = await_raised(&site, "config_changed", "SIGHUP")?;
     let title = "Corefile has changed since it was loaded.";
@@ -87,7 +90,7 @@ fn a_problem_shows_in_status_explain_the_page_the_metric_and_the_log() -> anyhow
 
 #[test]
 fn an_edit_of_an_imported_file_is_noticed_and_a_comment_is_not() -> anyhow::Result<()> {
-    let site = ServerFixture::start_with(&corefile("import extra"), |it, _| {
+    let site = TestServer::start_with(&corefile("import extra"), |it, _| {
         it.file("extra", "errors\n")
     })?;
     let extra = site.process.directory().join("extra");
@@ -100,7 +103,7 @@ fn an_edit_of_an_imported_file_is_noticed_and_a_comment_is_not() -> anyhow::Resu
 
 #[test]
 fn a_failed_reload_is_a_problem_until_the_file_is_restored() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile(""))?;
+    let site = TestServer::start(&corefile(""))?;
     site.rewrite(&corefile("nonsense"))?;
     site.process.signal(Signal::SIGHUP)?;
     await_raised(&site, "reload_failed", "Corefile:9")?;
@@ -113,7 +116,7 @@ fn a_failed_reload_is_a_problem_until_the_file_is_restored() -> anyhow::Result<(
 fn a_failed_reload_of_an_unchanged_file_stays_a_problem() -> anyhow::Result<()> {
     let lines = "loadbalance weighted weights";
     let weights = "nas.home.arpa\n192.0.2.5 1\n";
-    let site = ServerFixture::start_with(&corefile(lines), |launch, _| {
+    let site = TestServer::start_with(&corefile(lines), |launch, _| {
         launch
             .file("weights", weights)
             .args(["-pidfile", "run/pid"])
@@ -133,7 +136,7 @@ fn a_failed_reload_of_an_unchanged_file_stays_a_problem() -> anyhow::Result<()> 
 
 #[test]
 fn an_edit_that_reload_will_apply_leaves_the_server_healthy() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile("reload 1h"))?;
+    let site = TestServer::start(&corefile("reload 1h"))?;
     site.rewrite(&corefile("reload 1h\nerrors"))?;
     await_raised(&site, "reload_pending", "1h")?;
     command(&site, &["status"])?.ensure_code(0)?;
@@ -143,7 +146,7 @@ fn an_edit_that_reload_will_apply_leaves_the_server_healthy() -> anyhow::Result<
 
 #[test]
 fn warnings_about_the_configuration_are_listed() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile("cache 60s"))?;
+    let site = TestServer::start(&corefile("cache 60s"))?;
     await_raised(&site, "config_warnings", "Corefile:9")?;
     site.rewrite(&corefile(""))?;
     site.process.signal(Signal::SIGHUP)?;
@@ -152,7 +155,7 @@ fn warnings_about_the_configuration_are_listed() -> anyhow::Result<()> {
 
 #[test]
 fn a_directive_without_effect_is_a_notice_that_quotes_only_its_name() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile("dnstap ftp://private-word"))?;
+    let site = TestServer::start(&corefile("dnstap ftp://private-word"))?;
     let problem = await_raised(&site, "directive_ignored", "dnstap directive at Corefile:9")?;
     ensure!(problem["severity"] == "notice", "{problem}");
     let status = api_get(&site, "status")?.to_string();
@@ -175,7 +178,7 @@ fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow
     fs::write(&extra, "errors\n")?;
     fs::set_permissions(directory.path(), Permissions::from_mode(0o700))?;
     let lines = format!("import {}", extra.display());
-    let site = ServerFixture::start_with(&corefile(&lines), |it, _| it.args(["--user", "65534"]))?;
+    let site = TestServer::start_with(&corefile(&lines), |it, _| it.args(["--user", "65534"]))?;
     await_raised(&site, "config_unreadable", "65534")?;
     command(&site, &["status"])?.ensure_code(0)?;
     for path in [directory.path(), site.process.directory()] {
@@ -190,7 +193,7 @@ fn a_configuration_that_only_root_can_read_does_not_count_as_changed() -> anyhow
 fn an_admin_port_that_is_taken_is_a_problem_until_it_is_free() -> anyhow::Result<()> {
     let holder = TcpListener::bind("127.0.0.1:0")?;
     let address = holder.local_addr()?.to_string();
-    let site = ServerFixture::start(&corefile(&format!("ready {address}")))?;
+    let site = TestServer::start(&corefile(&format!("ready {address}")))?;
     let problem = await_raised(
         &site,
         "admin_port_unavailable",
@@ -203,7 +206,7 @@ fn an_admin_port_that_is_taken_is_a_problem_until_it_is_free() -> anyhow::Result
 
 #[test]
 fn a_pid_file_is_written_once_its_directory_exists() -> anyhow::Result<()> {
-    let site = ServerFixture::start_with(&corefile(""), |it, _| it.args(["-pidfile", "run/pid"]))?;
+    let site = TestServer::start_with(&corefile(""), |it, _| it.args(["-pidfile", "run/pid"]))?;
     await_raised(&site, "pid_file_unwritable", "run/pid")?;
     fs::create_dir(site.process.directory().join("run"))?;
     await_cleared(&site, "pid_file_unwritable")?;
@@ -215,7 +218,7 @@ fn a_pid_file_is_written_once_its_directory_exists() -> anyhow::Result<()> {
 #[test]
 fn the_command_socket_is_opened_once_a_name_is_free() -> anyhow::Result<()> {
     let holders = Mutex::new(Vec::new());
-    let site = ServerFixture::start_with(&corefile(""), |launch, ports| {
+    let site = TestServer::start_with(&corefile(""), |launch, ports| {
         let suffixes = std::iter::once(String::new()).chain((2..=16).map(|it| format!(".{it}")));
         *holders.lock().unwrap() = suffixes
             .map(|suffix| SocketAddr::from_abstract_name(format!("portolan/{}{suffix}", ports.dns)))
@@ -230,7 +233,7 @@ fn the_command_socket_is_opened_once_a_name_is_free() -> anyhow::Result<()> {
 
 /// Sends bursts of queries for new names while `work` runs.
 fn under_load<T>(
-    site: &ServerFixture,
+    site: &TestServer,
     burst: usize,
     work: impl FnOnce() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
@@ -239,14 +242,19 @@ fn under_load<T>(
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut numbers = 0_u32..;
-            wait_for(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                let start = clock();
                 for number in numbers.by_ref().take(burst) {
                     let header = "\0\0\x01\0\0\x01\0\0\0\0\0\0";
                     let query = format!("{header}\x08{number:08x}\x07example\x03net\0\0\x01\0\x01");
-                    socket.send_to(query.as_bytes(), server).ok()?;
+                    drop(socket.send_to(query.as_bytes(), server));
                 }
-                is_done.load(Ordering::Relaxed).then_some(())
-            })
+                // Leave most of the CPU time to the server.
+                pause(
+                    (3 * start.elapsed())
+                        .clamp(Duration::from_millis(5), Duration::from_millis(100)),
+                );
+            }
         });
         let result = work();
         is_done.store(true, Ordering::Relaxed);
@@ -258,7 +266,7 @@ fn under_load<T>(
 fn failed_and_rejected_queries_are_problems_for_a_minute_timing() -> anyhow::Result<()> {
     let upstream = ScriptedUpstream::silent()?;
     let lines = format!("forward . {} {{\nmax_fails 0\n}}", upstream.addr());
-    let site = ServerFixture::start(&corefile(&lines))?;
+    let site = TestServer::start(&corefile(&lines))?;
     under_load(&site, 200, || {
         await_raised(&site, "overloaded", "portolan top")?;
         await_raised(&site, "failures", "SERVFAIL")
@@ -269,7 +277,7 @@ fn failed_and_rejected_queries_are_problems_for_a_minute_timing() -> anyhow::Res
 
 #[test]
 fn refusing_every_query_is_a_problem_until_one_is_answered() -> anyhow::Result<()> {
-    let site = ServerFixture::start(&corefile("acl example.net {\nblock\n}"))?;
+    let site = TestServer::start(&corefile("acl example.net {\nblock\n}"))?;
     under_load(&site, 1, || await_raised(&site, "queries_refused", "acl"))?;
     site.ports.await_address("nas.home.arpa", [192, 0, 2, 5])?;
     await_cleared(&site, "queries_refused")
@@ -285,7 +293,7 @@ fn a_log_that_is_not_read_is_a_problem_timing() -> anyhow::Result<()> {
     let process = launch
         .corefile(&ports.fill(&corefile("log\nwhoami")))
         .start()?;
-    let site = ServerFixture { ports, process };
+    let site = TestServer { ports, process };
     under_load(&site, 200, || await_raised(&site, "log_stalled", "lost"))?;
     fs::write(site.process.directory().join("go"), "")?;
     await_cleared(&site, "log_stalled")
@@ -298,7 +306,7 @@ impl IsolatedServer {
     /// Starts the server through `wrapper`, which begins with options for unshare(1). Returns
     /// `None` if a prerequisite is missing.
     fn start(wrapper: &[&str], corefile: &str) -> anyhow::Result<Option<Self>> {
-        if !needs_root() || !needs(&["unshare", "nsenter", "ip", "setpriv"]) {
+        if !needs_root() || !needs(&["unshare", "nsenter", "ip", "ss", "setpriv"]) {
             return Ok(None);
         }
         let launch = ProcessBuilder::new("/usr/bin/unshare").args(["--net"]);
@@ -317,7 +325,7 @@ impl IsolatedServer {
 
     fn await_listed(&self, code: &str, expected: bool) -> anyhow::Result<()> {
         let field = format!("\"code\":\"{code}\"");
-        wait_for(|| {
+        eventually(|| {
             let status = self
                 .run(&[BINARY, "status", "--json", "--at", "portolan/54"])
                 .ok()?
@@ -372,6 +380,12 @@ fn the_default_version_port_is_tried_again_on_reload() -> anyhow::Result<()> {
         .run(&["kill", "-KILL", holder.trim()])?
         .ensure_code(0)?;
     listed?;
+    // `kill` returns before the holder has closed its sockets.
+    eventually(|| {
+        let listening = server.run(&["ss", "-ltnH"])?.stdout;
+        ensure!(!listening.contains(":8081"), "{listening}");
+        Ok(())
+    })?;
     server.0.signal(Signal::SIGHUP)?;
     server.await_listed("version_port_taken", false)
 }

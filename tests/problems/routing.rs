@@ -3,16 +3,16 @@
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::await_cleared;
 use super::await_raised;
 use super::docker::add_uplink;
 use super::docker::isolated_host;
-use crate::cli::fixture::ServerFixture;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
+use crate::server::TestServer;
 
 const HEAD: &str = ".:@dns {\nbind 127.0.0.1\nhealth 127.0.0.1:@health\n";
 
@@ -43,7 +43,7 @@ fn a_directive_that_no_query_reaches_is_a_problem_until_the_remedy_is_applied() 
             "}\nexample.org:@dns {\nbind 127.0.0.1\nforward example.org UPSTREAM",
         ),
     ] {
-        let site = ServerFixture::start(&fill(broken))?;
+        let site = TestServer::start(&fill(broken))?;
         let problem = await_raised(&site, "unreachable_directive", title)?;
         ensure!(problem["remedy"] == remedy, "{problem}");
         site.rewrite(&fill(fixed))?;
@@ -59,7 +59,7 @@ fn a_directive_that_no_query_reaches_is_a_problem_until_the_remedy_is_applied() 
 fn view_after_a_block_without_a_view_is_a_problem() -> anyhow::Result<()> {
     let open = format!("{HEAD}whoami\n}}\n");
     let view = ".:@dns {\nbind 127.0.0.1\nview a {\nexpr type() == 'A'\n}\nwhoami\n}\n";
-    let site = ServerFixture::start(&format!("{open}{view}"))?;
+    let site = TestServer::start(&format!("{open}{view}"))?;
     let problem = await_raised(&site, "unreachable_block", "Corefile:6:1")?;
     ensure!(
         problem["remedy"] == "Move this block above the one at Corefile:1:1.",
@@ -80,7 +80,7 @@ fn docker_block(zones: &str, engine: &EngineFixture, lines: &str) -> String {
     )
 }
 
-fn subjects(site: &ServerFixture, code: &str) -> anyhow::Result<Vec<String>> {
+fn subjects(site: &TestServer, code: &str) -> anyhow::Result<Vec<String>> {
     let status = api_get(site, "status")?;
     let problems = status["problems"].as_array().into_iter().flatten();
     let problems = problems.filter(|it| it["code"] == code);
@@ -90,7 +90,7 @@ fn subjects(site: &ServerFixture, code: &str) -> anyhow::Result<Vec<String>> {
         .collect())
 }
 
-fn explain(site: &ServerFixture, name: &str) -> anyhow::Result<serde_json::Value> {
+fn explain(site: &TestServer, name: &str) -> anyhow::Result<serde_json::Value> {
     api_get(site, &format!("explain?name={name}"))
 }
 
@@ -99,7 +99,7 @@ fn a_label_outside_its_block_is_a_problem_until_the_zone_is_added() -> anyhow::R
     let engine = EngineFixture::start()?;
     engine.run("web", "app.lab.net");
     let corefile = |zones| docker_block(zones, &engine, "health 127.0.0.1:@health");
-    let site = ServerFixture::start(&corefile("lab.org:@dns"))?;
+    let site = TestServer::start(&corefile("lab.org:@dns"))?;
     await_raised(
         &site,
         "unreachable_name",
@@ -150,7 +150,7 @@ fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<
             docker_block("lab.net:@dns", &engine, ""),
         )
     };
-    let site = ServerFixture::start(&corefile("pool.lab.org"))?;
+    let site = TestServer::start(&corefile("pool.lab.org"))?;
     site.ports.await_address("app.lab.net", [192, 0, 2, 10])?;
     site.ports.await_address("app.lab.org", [192, 0, 2, 10])?;
     await_raised(&site, "unreachable_name", "reaches its pool")?;
@@ -167,7 +167,7 @@ fn a_hidden_pool_is_a_problem_but_deliberate_setups_are_not() -> anyhow::Result<
     // Only the second of two blocks with the same upstream has used it.
     site.ports.await_address("www.lab.org", [192, 0, 2, 1])?;
     let status = || api_get(&site, "status").ok();
-    wait_for(|| status().filter(|it| it.to_string().contains("The upstream answers.")))
+    eventually(|| status().filter(|it| it.to_string().contains("The upstream answers.")))
         .with_context(|| format!("{:?}", status()))?;
 
     site.rewrite(&corefile(""))?;
@@ -188,7 +188,7 @@ fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<
     let engine = EngineFixture::start()?;
     host.enter(|| {
         // The second address floats, and the third has never been on this host.
-        let site = ServerFixture::start(&format!(
+        let site = TestServer::start(&format!(
             ".:@dns {{\nbind 127.0.0.1 192.168.2.10\nhealth 127.0.0.1:@health\n\
              docker-cluster {{\ndocker_socket {}\n\
              host_ip 192.168.1.10 192.168.2.10 192.0.2.10\n}}\n}}\n",
@@ -207,7 +207,7 @@ fn a_configured_address_that_the_host_has_lost_is_a_problem() -> anyhow::Result<
 #[test]
 fn a_hosts_file_that_is_read_as_a_zone_causes_a_warning() -> anyhow::Result<()> {
     let corefile = |second: &str| format!("{HEAD}hosts lan.hosts {second}\n}}\n");
-    let site = ServerFixture::start_with(&corefile("iot.hosts"), |launch, _| {
+    let site = TestServer::start_with(&corefile("iot.hosts"), |launch, _| {
         let launch = launch.file("lan.hosts", "192.0.2.20 nas.lan\n");
         launch.file("iot.hosts", "192.0.2.21 tv.lan\n")
     })?;

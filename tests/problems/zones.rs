@@ -15,7 +15,7 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::await_cleared;
 use super::await_raised;
@@ -24,13 +24,12 @@ use super::files::corefile;
 use super::files::serve;
 use super::files::write;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::ServerPorts;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::publish::fixture::eventually;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::needs_root;
 use crate::support::portolan;
@@ -56,7 +55,7 @@ fn stored(zone: &str) -> String {
     format!("; portolan zone copy, version 1\n; confirmed {confirmed:020}\n; records 3\n{zone}")
 }
 
-fn reload(site: &ServerFixture, directives: &str) -> anyhow::Result<()> {
+fn reload(site: &TestServer, directives: &str) -> anyhow::Result<()> {
     site.rewrite(&corefile(directives))?;
     site.process.signal(Signal::SIGUSR1)
 }
@@ -234,7 +233,7 @@ fn lower_serial_replaces_a_secondary_zone_once_it_has_expired() -> anyhow::Resul
             .query("example.org", RecordType::SOA)
             .ok()
     };
-    wait_for(|| soa().filter(|soa| soa.to_string().contains(" 1 3600 1 3600 ")))
+    eventually(|| soa().filter(|soa| soa.to_string().contains(" 1 3600 1 3600 ")))
         .with_context(|| format!("{:?}", soa()))?;
     await_healthy(&site)
 }
@@ -288,10 +287,10 @@ fn a_full_disk_is_a_problem_and_keeps_no_partial_copy() -> anyhow::Result<()> {
         .args(["--mount", "sh", "-c", script, BINARY])
         .corefile(&ports.fill(&corefile(&directive)))
         .start()?;
-    let site = ServerFixture { ports, process };
+    let site = TestServer { ports, process };
     await_raised(&site, "store_fails", "Free some space")?;
     let copies = format!("/proc/{}/cwd/copies", site.process.pid());
-    wait_for(|| (fs::read_dir(&copies).ok()?.count() == 0).then_some(()))
+    eventually(|| (fs::read_dir(&copies).ok()?.count() == 0).then_some(()))
         .context("a file remains")?;
     write(&primary, "db", &zone(2, 60))?;
     await_cleared(&site, "store_fails")?;
@@ -350,7 +349,7 @@ fn secondary_that_refuses_notify_is_a_problem_until_it_accepts_one() -> anyhow::
     let shown = || Some(api_get(&site, "status").ok()?["title"] == *title);
     // A NOTIFY may have been retransmitted, and only the response to the last one is used.
     let answer_until = |rcode, is_shown| {
-        wait_for(|| {
+        eventually(|| {
             while answer(rcode).is_ok() {}
             shown().filter(|it| *it == is_shown)
         })

@@ -4,16 +4,16 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::PublisherFixture;
 use super::fixture::container;
 use super::peer::UpdateServerKind;
 use crate::cli::fixture;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerPorts;
 use crate::observe::explain::check_shown;
 use crate::problems::await_raised;
+use crate::server::ServerPorts;
 
 /// Returns a zone with 12 names that the publisher owns.
 fn zone() -> String {
@@ -48,7 +48,7 @@ fn names_are_listed_and_mass_deletions_wait_for_confirmation() -> anyhow::Result
     };
     peer.await_values("n0.example.org", "A", "198.51.100.1")?;
     let listed = || run(&["publish"]).ok().map(|(_, text)| text);
-    let listed = wait_for(|| listed().filter(|text| text.contains("hand.example.org.  manual")));
+    let listed = eventually(|| listed().filter(|text| text.contains("hand.example.org.  manual")));
     let listed = listed.with_context(|| format!("{:?}", run(&["publish"])))?;
     for wanted in [
         "rfc2136 in example.org.: 12 of 13 names not published",

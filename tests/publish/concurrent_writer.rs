@@ -26,7 +26,7 @@ fn records_of_a_concurrent_writer_are_left_unchanged() -> anyhow::Result<()> {
         let begin = clock();
         let mut theirs: BTreeMap<String, (&str, &str)> = BTreeMap::new();
         let mut rounds = 0_u32;
-        while begin.elapsed() < soak_time(10) {
+        while rounds <= NAMES || begin.elapsed() < soak_time(10) {
             // Containers claim some of the names for a while, and the other writer claims others.
             let name = |number: u32| format!("n{}.example.org", number % NAMES);
             let id = |number: u32| format!("c{number}");
@@ -58,7 +58,7 @@ fn records_of_a_concurrent_writer_are_left_unchanged() -> anyhow::Result<()> {
         for round in rounds.saturating_sub(CONTAINER_LIFETIME)..rounds {
             engine.destroy(&format!("c{round}"));
         }
-        ensure!(rounds > NAMES, "{rounds} rounds");
+
         // In the end none of the publisher's records remains.
         for number in 0..NAMES {
             let ownership_name = format!("_portolan-a.n{number}.example.org");

@@ -6,17 +6,17 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::container;
 use super::peer::SECRET;
 use super::peer::UpdateServerKind;
 use crate::cli::fixture::BINARY;
-use crate::cli::fixture::ServerFixture;
-use crate::cli::fixture::ServerPorts;
 use crate::cli::fixture::run;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
+use crate::server::ServerPorts;
+use crate::server::TestServer;
 
 /// A Corefile without a `publish` directive.
 const COREFILE: &str =
@@ -39,7 +39,7 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
         run("a", "app.example.org", "198.51.100.7");
         let port = peer.addr().port().to_string();
         let health = free_port();
-        let site = ServerFixture::start_with(COREFILE, |launch, _| {
+        let site = TestServer::start_with(COREFILE, |launch, _| {
             launch
                 .file("tsig_secret", SECRET)
                 .env("EXTERNAL_DNS_RFC2136_HOST", "127.0.0.1")
@@ -72,11 +72,11 @@ fn the_variables_of_external_dns_docker_are_enough() -> anyhow::Result<()> {
         is("app", "A", "")?;
 
         let is_ready = || http::get(health, "/readyz").ok().filter(|it| it.0 == 200);
-        wait_for(is_ready).with_context(context)?;
+        eventually(is_ready).with_context(context)?;
         ensure!(http::get(health, "/healthz")?.0 == 200);
         let metrics = || Some(http::get(health, "/metrics").ok()?.1);
         let managed = "external_dns_docker_records_managed 1";
-        let found = wait_for(|| metrics().filter(|text| text.contains(managed)));
+        let found = eventually(|| metrics().filter(|text| text.contains(managed)));
         found.with_context(|| format!("{:?}", metrics()))?;
     }
     Ok(())

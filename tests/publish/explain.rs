@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::PublisherFixture;
@@ -13,13 +13,13 @@ use super::fixture::container;
 use super::mock::MockProviders;
 use super::mock::PROVIDERS;
 use super::peer::UpdateServerKind;
-use crate::cli::fixture::ServerFixture;
 use crate::console::lists::api_get;
 use crate::console::schema::OpenApiDocument;
 use crate::observe::explain::await_explanation;
 use crate::observe::explain::check_shown;
 use crate::observe::http;
 use crate::problems::await_raised;
+use crate::server::TestServer;
 
 #[test]
 fn each_unpublished_name_is_explained() -> anyhow::Result<()> {
@@ -169,14 +169,9 @@ fn names_are_explained_in_zones_that_the_provider_lists() -> anyhow::Result<()> 
 }
 
 /// Waits until `name` has the publish state `state`, and checks its explanation.
-fn await_state(
-    site: &ServerFixture,
-    name: &str,
-    state: &str,
-    expected: &str,
-) -> anyhow::Result<()> {
+fn await_state(site: &TestServer, name: &str, state: &str, expected: &str) -> anyhow::Result<()> {
     let mut last = Value::Null;
-    let found = wait_for(|| {
+    let found = eventually(|| {
         last = api_get(site, &format!("explain?name={name}")).ok()?;
         (last["publications"][0]["state"] == state).then_some(())
     });

@@ -14,11 +14,12 @@ use std::thread;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::PublisherFixture;
 use super::fixture::container;
 use super::peer::UpdateServerKind;
+use crate::server::TestServer;
 
 /// A TCP proxy that injects a fault into each zone transfer.
 struct FaultyProxy {
@@ -154,7 +155,7 @@ fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Resul
         Ok::<_, anyhow::Error>((proxy, publisher))
     };
     let (proxy, publisher) = run(TransferFault::None)?;
-    wait_for(|| publisher.site.line("would delete")).with_context(|| publisher.site.output())?;
+    eventually(|| publisher.site.line("would delete")).with_context(|| publisher.site.output())?;
     let messages = proxy.stats.messages.load(Ordering::Relaxed);
     ensure!(messages > 3, "{messages} messages");
     drop(publisher);
@@ -170,7 +171,7 @@ fn a_transfer_that_is_cut_or_altered_anywhere_changes_nothing() -> anyhow::Resul
             }
             let proxy = FaultyProxy::start(peer.addr(), fault)?;
             let publisher = PublisherFixture::start(proxy.addr, "timeout 1s")?;
-            let line = wait_for(|| publisher.site.line("reconciliation failed"));
+            let line = eventually(|| publisher.site.line("reconciliation failed"));
             line.with_context(|| format!("{fault:?}: {}", publisher.site.output()))?;
             ensure!(proxy.stats.spoiled.load(Ordering::Relaxed) > 0, "{fault:?}");
             let updates = proxy.stats.updates.load(Ordering::Relaxed);
@@ -195,11 +196,9 @@ fn unreachable_engine_deletes_nothing() -> anyhow::Result<()> {
          key_file portolan.key\n linger 0s\n debounce 0s\n }}\n}}\n",
         proxy.addr
     );
-    let site = crate::cli::fixture::ServerFixture::start_with(&corefile, |launch, _| {
-        super::fixture::with_key(launch)
-    })?;
+    let site = TestServer::start_with(&corefile, |launch, _| super::fixture::with_key(launch))?;
     // Wait until the failed connection attempt has been logged.
-    wait_for(|| site.line("docker.sock")).with_context(|| site.output())?;
+    eventually(|| site.line("docker.sock")).with_context(|| site.output())?;
     portolan_testkit::process::pause(std::time::Duration::from_secs(3));
     let updates = proxy.stats.updates.load(Ordering::Relaxed);
     ensure!(updates == 0, "{}", site.output());

@@ -5,17 +5,16 @@ use std::time::Duration;
 
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::mock::TOKEN;
 use super::peer::SECRET;
-use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 
 /// A server that publishes the container names of a fake engine.
 pub(crate) struct PublisherFixture {
-    pub(crate) site: ServerFixture,
+    pub(crate) site: TestServer,
     pub(crate) engine: FakeEngine,
 }
 
@@ -35,7 +34,7 @@ impl PublisherFixture {
         for container in containers {
             engine.control().run(container);
         }
-        let site = ServerFixture::start_with(&block(&engine, directives), |launch, _| {
+        let site = TestServer::start_with(&block(&engine, directives), |launch, _| {
             with_key(launch).file("token", TOKEN)
         })?;
         Ok(Self { site, engine })
@@ -59,7 +58,7 @@ impl PublisherFixture {
         let engine = FakeEngine::in_temp_dir()?;
         let lines = format!("key_file portolan.key\nlinger 0s\n{lines}");
         let corefile = corefile(&engine, server, &lines);
-        let site = ServerFixture::start_with(&corefile, |launch, _| with_key(launch))?;
+        let site = TestServer::start_with(&corefile, |launch, _| with_key(launch))?;
         Ok(Self { site, engine })
     }
 }
@@ -102,17 +101,6 @@ pub(crate) fn container(id: &str, name: &str, target: &str) -> FakeContainer {
 /// Returns a container that publishes `label.example.org` with `target`.
 pub(super) fn app(label: &str, target: &str) -> FakeContainer {
     container(label, &format!("{label}.example.org"), target)
-}
-
-/// Retries `check` until it succeeds, for at most a minute.
-pub(crate) fn eventually<T>(mut check: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let begin = clock();
-    loop {
-        match check() {
-            Err(_) if begin.elapsed() < Duration::from_mins(1) => pause(Duration::from_millis(50)),
-            result => return result,
-        }
-    }
 }
 
 /// Returns the duration of a soak test: `usual` seconds, unless `PORTOLAN_SOAK_SECONDS` overrides

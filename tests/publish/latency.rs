@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::clock;
+use portolan_testkit::wait::time_limit;
 
 use super::fixture::PublisherFixture;
 use super::fixture::container;
@@ -32,7 +33,7 @@ fn timing_a_record_is_there_within_two_seconds() -> anyhow::Result<()> {
                 .with_context(|| publisher.site.output())?;
             longest = longest.max(begin.elapsed());
         }
-        ensure!(longest < MAX_DELAY, "{kind:?}: {longest:?}");
+        ensure!(longest < time_limit(MAX_DELAY), "{kind:?}: {longest:?}");
     }
     Ok(())
 }

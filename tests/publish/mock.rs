@@ -4,8 +4,8 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::eventually;
 
-use super::fixture::eventually;
 use crate::observe::http::get;
 use crate::support::needs;
 

@@ -11,9 +11,9 @@ use super::mock::PROVIDERS;
 use super::mock::TOKEN;
 use super::peer::UpdateServerKind;
 use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::ServerPorts;
 use crate::cli::fixture::run;
 use crate::docker::fake::FakeEngine;
+use crate::server::ServerPorts;
 
 #[test]
 fn one_cycle_publishes_and_a_withdrawal_leaves_the_zone_as_it_was() -> anyhow::Result<()> {

@@ -10,8 +10,8 @@ use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::tls::PemIdentity;
+use portolan_testkit::wait::eventually;
 
 use crate::support::dig;
 use crate::support::needs;
@@ -117,7 +117,7 @@ impl UpdateServerKind {
         let addr = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let peer = UpdateServer { process, addr };
         let soa = || peer.look_up("example.org", "SOA").ok();
-        wait_for(|| soa().filter(|soa| soa.contains("admin")))
+        eventually(|| soa().filter(|soa| soa.contains("admin")))
             .with_context(|| format!("{self:?}:\n{}", peer.output()))?;
         Ok(peer)
     }
@@ -146,7 +146,7 @@ impl UpdateServer {
     /// Waits until the sorted values of an RRset equal `wanted`.
     pub(super) fn await_values(&self, name: &str, rtype: &str, wanted: &str) -> anyhow::Result<()> {
         let found = || self.look_up(name, rtype).ok();
-        wait_for(|| found().filter(|found| found == wanted))
+        eventually(|| found().filter(|found| found == wanted))
             .map(drop)
             .with_context(|| format!("{name} {rtype} is {:?}, not {wanted:?}", found()))
     }

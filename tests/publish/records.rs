@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::PublisherFixture;
 use super::fixture::container;
@@ -71,7 +71,7 @@ fn names_come_and_change_and_go_with_containers_and_the_rest_stays() -> anyhow::
             ("j", "ns.example.org", "hand.example.org"),
         ] {
             engine.run(container(id, name, target));
-            let line = wait_for(|| publisher.site.line(&format!("\"name\":\"{name}.\"")));
+            let line = eventually(|| publisher.site.line(&format!("\"name\":\"{name}.\"")));
             line.with_context(|| format!("nothing is said of {name}: {}", context()))?;
         }
         for id in ["b", "c", "g", "h", "i", "j"] {
@@ -130,7 +130,7 @@ fn records_outlive_the_server_and_are_known_again() -> anyhow::Result<()> {
         // Nothing is written at startup, and orphaned records are deleted after the linger time.
         let publisher = PublisherFixture::start(peer.addr(), "linger 1s")?;
         let is_known = || publisher.site.line("DNS preflight check passed");
-        wait_for(is_known).with_context(|| publisher.site.output())?;
+        eventually(is_known).with_context(|| publisher.site.output())?;
         ensure!(peer.look_up("example.org", "SOA")? == serial, "{kind:?}");
         peer.await_values("app.example.org", "A", "")?;
     }

@@ -6,15 +6,15 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::container;
 use super::fixture::corefile;
 use super::peer::READER;
 use super::peer::SECRET;
 use super::peer::UpdateServerKind;
-use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 use crate::support::skip;
 
 /// Returns a TSIG key file in BIND's format.
@@ -58,10 +58,9 @@ fn wrong_key_clock_permission_or_zone_is_named() -> anyhow::Result<()> {
                 .run(container("a", "app.example.org", "198.51.100.7"));
             let corefile = corefile(&engine, peer.addr(), "key_file a.key");
             let corefile = corefile.replace("zone example.org", zone);
-            let site = ServerFixture::start_with(&corefile, |launch, _| {
-                prepare(launch.file("a.key", file))
-            })?;
-            let line = wait_for(|| site.line("reconciliation failed"));
+            let site =
+                TestServer::start_with(&corefile, |launch, _| prepare(launch.file("a.key", file)))?;
+            let line = eventually(|| site.line("reconciliation failed"));
             let line = line.with_context(|| format!("{kind:?}, {wanted}: {}", site.output()))?;
             ensure!(line.contains(wanted), "{kind:?}: {line}\nlacks {wanted:?}");
             ensure!(line.contains("\"hint\":"), "{kind:?}: {line}");
@@ -135,9 +134,8 @@ fn unreachable_server_is_named_and_the_next_one_is_tried() -> anyhow::Result<()>
         let engine = FakeEngine::in_temp_dir()?;
         let corefile = corefile(&engine, peer.addr(), "key_file portolan.key");
         let corefile = corefile.replace(&peer.addr().to_string(), &servers);
-        let site =
-            ServerFixture::start_with(&corefile, |launch, _| super::fixture::with_key(launch))?;
-        wait_for(|| site.line(wanted)).with_context(|| site.output())?;
+        let site = TestServer::start_with(&corefile, |launch, _| super::fixture::with_key(launch))?;
+        eventually(|| site.line(wanted)).with_context(|| site.output())?;
     }
     Ok(())
 }

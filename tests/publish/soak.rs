@@ -19,12 +19,12 @@ use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::faults::receive;
 use super::faults::send;
 use super::fixture::PublisherFixture;
 use super::fixture::container;
-use super::fixture::eventually;
 use super::fixture::soak_time;
 use super::mock::MockProviders;
 use super::mock::PROVIDERS;

@@ -16,8 +16,8 @@ use super::fixture::with_key;
 use super::mock::MockProviders;
 use super::mock::TOKEN;
 use super::peer::UpdateServerKind;
-use crate::cli::fixture::ServerFixture;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 
 #[test]
 fn updates_go_only_to_servers_with_a_trusted_certificate() -> anyhow::Result<()> {
@@ -51,7 +51,7 @@ fn updates_go_only_to_servers_with_a_trusted_certificate() -> anyhow::Result<()>
         engine
             .control()
             .run(container("a", "a.example.org", "198.51.100.1"));
-        let site = ServerFixture::start_with(&block(&engine, &directives), |launch, _| {
+        let site = TestServer::start_with(&block(&engine, &directives), |launch, _| {
             with_key(launch)
                 .file("token", TOKEN)
                 .file("ca.pem", trusted.pem())

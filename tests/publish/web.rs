@@ -7,11 +7,11 @@ use std::time::Duration;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::PublisherFixture;
 use super::fixture::app;
 use super::fixture::container;
-use super::fixture::eventually;
 use super::mock::MockProviders;
 use super::mock::PROVIDERS;
 use super::mock::TOKEN;

@@ -18,15 +18,15 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
 use super::member::NUMBERS;
 use super::member::addr;
 use crate::dns::answer::addresses;
 use crate::dns::answer::rcode;
-use crate::publish::fixture::eventually;
 
 /// The address that the upstreams return for every name.
 pub(super) const FORWARDED: &str = "192.0.2.99";

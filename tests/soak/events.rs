@@ -8,6 +8,7 @@ use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::eventually;
 
 use super::clients::FORWARDED;
 use super::clients::GONE;
@@ -24,7 +25,6 @@ use crate::dns::transfers::peer::SECRET;
 use crate::dns::transfers::peer::TransferPeer;
 use crate::dns::transfers::peer::transfer;
 use crate::docker::engine::TestContainer;
-use crate::publish::fixture::eventually;
 
 /// A function that applies one disturbance and returns once the system has recovered.
 type SoakEvent = fn(&mut SoakEnvironment<'_>) -> anyhow::Result<()>;

@@ -11,12 +11,12 @@ use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
 use portolan_testkit::process::TestProcess;
+use portolan_testkit::wait::eventually;
 use tempfile::NamedTempFile;
 
 use crate::cli::fixture::BINARY;
 use crate::docker::dockerd::Dockerd;
 use crate::observe::http::get;
-use crate::publish::fixture::eventually;
 use crate::publish::mock::TOKEN;
 
 /// The member numbers, which form the last digit of each member's ports and addresses.

@@ -1,11 +1,8 @@
 //! Limits that the server enforces when it starts, or when it reads a file.
 
-use std::time::Duration;
-
 use anyhow::ensure;
-use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::inputs::InputFiles;
 use super::inputs::LimitCase;
@@ -14,9 +11,6 @@ use super::inputs::numbered;
 use super::inputs::with_file;
 use super::inputs::zone;
 use crate::support::portolan;
-
-/// The time allowed for a debug build to read thousands of files on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 const SOA: &str = "@ 60 SOA ns admin 1 60 60 60 60\n";
 
@@ -104,15 +98,13 @@ fn an_input_beyond_a_limit_is_logged_with_the_limit() -> anyhow::Result<()> {
                 _ => launch.file(&name, &content),
             };
         }
-        let (server, deadline) = (launch.start()?, clock() + TIMEOUT);
-        while !server.lines().iter().any(|line| line.contains(expected)) {
-            ensure!(
-                clock() < deadline,
-                "{row}:\n{:.2000}",
-                server.lines().join("\n")
-            );
-            pause(Duration::from_millis(100));
-        }
+        let server = launch.start()?;
+        let is_logged = || server.lines().iter().any(|line| line.contains(expected));
+        ensure!(
+            eventually(is_logged),
+            "{row}:\n{:.2000}",
+            server.lines().join("\n")
+        );
     }
     Ok(())
 }

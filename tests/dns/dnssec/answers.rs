@@ -117,8 +117,8 @@ fn delegations_are_secure_with_a_ds_and_insecure_without() -> anyhow::Result<()>
         child.ds()?
     );
     let blocks = &format!(
-        "kid.example.org:PORT {{\nfile child\ndnssec {{\nkey file {}.key\n}}\n}}\n\
-         plain.example.org:PORT {{\nfile child\n}}\n",
+        "kid.example.org:@dns {{\nfile child\ndnssec {{\nkey file {}.key\n}}\n}}\n\
+         plain.example.org:@dns {{\nfile child\n}}\n",
         child.stem
     );
     let launch = |launch: ProcessBuilder| launch.file("db", &parent).file("child", ZONE);
@@ -151,7 +151,7 @@ fn an_alias_of_a_wildcard_keeps_its_proof_on_the_way_to_another_block() -> anyho
     let launch = |launch: ProcessBuilder| launch.file("db", &zone);
     let (key, blocks) = (
         DnssecKeyFiles::recommended()?,
-        "example.net:PORT {\nfile db\n}\n",
+        "example.net:@dns {\nfile db\n}\n",
     );
     let fixture = start_with_blocks(&key, blocks, &launch)?;
     fixture.check_response(

@@ -2,11 +2,11 @@
 
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::SignedZoneFixture;
 use super::fixture::SignedZoneOptions;
 use super::fixture::TRANSFER;
-use super::fixture::eventually;
 use super::keys::DnssecKeyFiles;
 use super::validators::transfer_and_verify;
 use super::validators::validators_installed;

@@ -4,6 +4,7 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::ProcessBuilder;
+use portolan_testkit::wait::eventually;
 
 use super::answers::RECORDS;
 use super::fixture::SignedZoneFixture;
@@ -11,7 +12,6 @@ use super::fixture::SignedZoneOptions;
 use super::fixture::TRANSFER;
 use super::fixture::ZONE;
 use super::fixture::check_contains;
-use super::fixture::eventually;
 use super::keys::DnssecKeyFiles;
 use super::validators::Validators;
 use super::validators::transfer_and_verify;

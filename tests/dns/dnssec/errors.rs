@@ -106,7 +106,7 @@ fn a_key_whose_file_is_damaged_keeps_signing() -> anyhow::Result<()> {
     key.edit("private", "Activate: ", "Activate: soon")?;
     fixture
         .server
-        .process()
+        .process
         .wait_for_line(".private:6:11: expected a time")?;
     Validators::new(fixture.addr(), &key)?.secure("mail A", "192.0.2.2")
 }

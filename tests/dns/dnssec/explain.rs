@@ -1,11 +1,11 @@
 //! Tests of explanations and status for signed zones.
 
 use anyhow::ensure;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
 use super::fixture::SignedZoneFixture;
 use super::fixture::check_contains;
-use super::fixture::eventually;
 use super::keys::DnssecKeyFiles;
 use super::validators::default_key;
 use super::validators::validators_installed;

@@ -2,23 +2,21 @@
 //! containers.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::keys::DnssecKeyFiles;
 use super::validators::default_key;
 use super::validators::dig_in_zone;
 use crate::dns::docker_names::container;
-use crate::dns::server::DnsServer;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 pub(super) const ZONE: &str = "$TTL 60
@@ -67,7 +65,7 @@ pub(super) struct SignedZoneOptions<'a> {
 
 /// A running server that signs `example.org`, with its fake Docker Engine.
 pub(super) struct SignedZoneFixture {
-    pub(super) server: DnsServer,
+    pub(super) server: TestServer,
     pub(super) engine: FakeEngine,
     /// The port of the API.
     pub(super) health: u16,
@@ -118,13 +116,13 @@ impl SignedZoneFixture {
         } = plan;
         let keys: String = keys.iter().map(|key| format!(" {}", key.stem)).collect();
         let corefile = format!(
-            "example.org:PORT {{\nfile db\ndnssec {{\nkey file{keys}\n{dnssec}\n}}\n\
+            "example.org:@dns {{\nfile db\ndnssec {{\nkey file{keys}\n{dnssec}\n}}\n\
              docker-cluster {{\n{}\nhost_ip 192.0.2.10\nlinger 0s\n{docker}\n}}\nerrors\n\
              health 127.0.0.1:{health}\nprometheus 127.0.0.1:{metrics}\n{lines}\n}}\n{blocks}",
             engine.property()
         );
         let launch = launch.unwrap_or(&|launch| launch);
-        let server = DnsServer::launch(|| launch(portolan().file("db", ZONE)), &corefile)?;
+        let server = TestServer::launch(launch(portolan().file("db", ZONE)), &corefile)?;
         let fixture = Self {
             server,
             engine,
@@ -158,9 +156,9 @@ impl SignedZoneFixture {
 
     /// Reloads the configuration and waits for completion.
     pub(super) fn reload(&self) -> anyhow::Result<()> {
-        self.server.process().signal(Signal::SIGUSR1)?;
+        self.server.process.signal(Signal::SIGUSR1)?;
         self.server
-            .process()
+            .process
             .wait_for_line("Reloading complete")
             .map(drop)
     }
@@ -193,18 +191,4 @@ pub(super) fn check_contains(text: &str, others: &[&str]) -> anyhow::Result<()> 
         ensure!(is_present != other.starts_with('!'), "{other}: {text}");
     }
     Ok(())
-}
-
-/// Retries `attempt` for up to 30 s, because NOTIFY messages are 5 s apart and an attempt may start
-/// programs.
-pub(super) fn eventually<T>(attempt: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let begin = clock();
-    loop {
-        match attempt() {
-            Err(_) if begin.elapsed() < Duration::from_secs(30) => {
-                pause(Duration::from_millis(150));
-            }
-            result => return result,
-        }
-    }
 }

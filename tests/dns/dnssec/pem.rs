@@ -7,16 +7,16 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::fixture::eventually;
 use super::keys::DnssecKeyFiles;
 use super::keys::{self};
 use super::validators::Validators;
 use super::validators::dig_in_zone;
 use super::validators::validators_installed;
-use crate::cli::fixture::ServerFixture;
 use crate::cli::fixture::run;
+use crate::server::TestServer;
 use crate::support::needs;
 
 #[test]
@@ -52,7 +52,7 @@ fn an_imported_key_validates_against_the_ds_record_of_a_healthy_dns() -> anyhow:
         let ds = run(&arguments, &[("Corefile", &text)])?;
         ensure!(ds.stdout.trim() == key.ds()?, "{generate}: {ds:?}");
 
-        let fixture = ServerFixture::start(&text.replace(":53053", ":@dns"))?;
+        let fixture = TestServer::start(&text.replace(":53053", ":@dns"))?;
         let validators = Validators::new(fixture.ports.server(), &key)?;
         eventually(|| validators.secure("www A", "192.0.2.1")).context(generate)?;
         validators.secure("missing A", "NXDOMAIN")?;
@@ -71,7 +71,7 @@ fn a_pem_key_keeps_signing_alongside_its_successor() -> anyhow::Result<()> {
         .0
         .replace(":53053", ":@dns");
     let fixture =
-        ServerFixture::start(&text.replace("pem_key", &format!("key file {}\npem_key", new.stem)))?;
+        TestServer::start(&text.replace("pem_key", &format!("key file {}\npem_key", new.stem)))?;
     for key in [&old, &new] {
         let validators = Validators::new(fixture.ports.server(), key)?;
         eventually(|| validators.secure("www A", "192.0.2.1"))?;

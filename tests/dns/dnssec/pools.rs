@@ -6,10 +6,10 @@ use std::net::TcpListener;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::free_port;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::SignedZoneFixture;
 use super::fixture::check_contains;
-use super::fixture::eventually;
 use super::keys::DnssecKeyFiles;
 use super::validators::Validators;
 use super::validators::validators_installed;

@@ -3,12 +3,12 @@
 use std::process::Command;
 
 use anyhow::ensure;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::SignedZoneFixture;
 use super::fixture::SignedZoneOptions;
 use super::fixture::TRANSFER;
 use super::fixture::check_contains;
-use super::fixture::eventually;
 use super::keys::DnssecKeyFiles;
 use super::keys::run;
 use super::validators::Validators;
@@ -50,7 +50,7 @@ fn ds(fixture: &SignedZoneFixture) -> anyhow::Result<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_portolan"));
     run(command
         .args(["dnssec", "ds", "Example.org"])
-        .current_dir(fixture.server.process().directory()))
+        .current_dir(fixture.server.process.directory()))
 }
 
 #[test]

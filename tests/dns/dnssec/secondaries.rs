@@ -11,13 +11,13 @@ use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::fixture::SignedZoneFixture;
 use super::fixture::SignedZoneOptions;
 use super::fixture::TRANSFER;
 use super::fixture::ZONE;
 use super::fixture::check_contains;
-use super::fixture::eventually;
 use super::keys::DnssecKeyFiles;
 use super::keys::run;
 use super::validators::Validators;
@@ -28,11 +28,11 @@ use super::validators::transfer_zone;
 use super::validators::validators_installed;
 use crate::dns::clock::find_libfaketime;
 use crate::dns::docker_names::container;
-use crate::dns::server::DnsServer;
 use crate::dns::transfers::peer::PeerKind;
 use crate::dns::transfers::peer::free_address;
 use crate::dns::transfers::peer::transfer;
 use crate::publish::fixture::soak_time;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 #[test]
@@ -86,17 +86,17 @@ fn secondary_and_synthesized_zones_are_signed() -> anyhow::Result<()> {
     let Some(key) = default_key()? else {
         return Ok(());
     };
-    let corefile = format!("example.org:PORT {{\nfile db\n{TRANSFER}\n}}");
-    let primary = DnsServer::launch(|| portolan().file("db", ZONE), &corefile)?;
+    let corefile = format!("example.org:@dns {{\nfile db\n{TRANSFER}\n}}");
+    let primary = TestServer::launch(portolan().file("db", ZONE), &corefile)?;
     for origin in [
         "zone",
         &format!("secondary {{\ntransfer from {}\n}}", primary.addr()),
     ] {
         let corefile = format!(
-            "example.org:PORT {{\n{origin}\nhosts hosts\ndnssec {{\nkey file {}\n}}\n{TRANSFER}\n}}",
+            "example.org:@dns {{\n{origin}\nhosts hosts\ndnssec {{\nkey file {}\n}}\n{TRANSFER}\n}}",
             key.stem
         );
-        let server = DnsServer::with_hosts(&corefile, "192.0.2.8 ns.example.org\n")?;
+        let server = TestServer::with_hosts(&corefile, "192.0.2.8 ns.example.org\n")?;
         check_contains(
             &eventually(|| transfer_and_verify(server.addr()))?,
             &["192.0.2.8"],

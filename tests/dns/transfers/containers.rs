@@ -12,8 +12,9 @@ use portolan_proto::Rtype;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
 use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::metric_sum;
 use super::peer::PeerKind;
@@ -21,9 +22,9 @@ use super::peer::SECRET;
 use super::peer::free_address;
 use crate::dns::answer::rcode;
 use crate::dns::docker_names::container;
-use crate::dns::server::DnsServer;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 use crate::support::dig;
 use crate::support::portolan;
 
@@ -41,11 +42,11 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
     let (engine, metrics) = (FakeEngine::in_temp_dir()?, free_port());
     let to: String = kinds.iter().map(|(_, at)| format!(" {at}")).collect();
     let corefile = format!(
-        "example.org:PORT {{\n zone\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 0s\n }}\n \
+        "example.org:@dns {{\n zone\n docker-cluster {{\n {}\n host_ip 192.168.16.61\n linger 0s\n }}\n \
          transfer {{\n to{to}\n }}\n tsig {{\n secret xfr {SECRET}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n",
         engine.property()
     );
-    let server = DnsServer::launch(portolan, &corefile)?;
+    let server = TestServer::launch(portolan(), &corefile)?;
     let secondaries = kinds.into_iter();
     let secondaries = secondaries.map(|(kind, at)| {
         let peer = kind.secondary(at, server.addr(), false)?;
@@ -70,10 +71,10 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
         let wanted = if is_there { "192.168.16.61\n" } else { "" };
         for (kind, peer) in &secondaries {
             let found = || dig(peer.addr(), &["app.example.org", "+short"]).ok();
-            wait_for(|| found().filter(|found| found == wanted))
+            eventually(|| found().filter(|found| found == wanted))
                 .with_context(|| format!("{kind:?}: {}", peer.output()))?;
             ensure!(
-                begin.elapsed() < PROPAGATION_DEADLINE,
+                begin.elapsed() < time_limit(PROPAGATION_DEADLINE),
                 "{kind:?} {:?}",
                 begin.elapsed()
             );
@@ -97,12 +98,12 @@ fn timing_secondaries_have_the_names_of_containers() -> anyhow::Result<()> {
     for (kind, peer) in &secondaries {
         // The transferred zone may be a second old, so first wait for the last name.
         let found = || dig(peer.addr(), &["n597.example.org", "+short"]).ok();
-        wait_for(|| found().filter(|found| found == "192.168.16.61\n"))
+        eventually(|| found().filter(|found| found == "192.168.16.61\n"))
             .with_context(|| format!("{kind:?}: {}", peer.output()))?;
         peer.await_copy(server.addr())?;
         println!("{kind:?} has all changes after {:.1?}", last.elapsed());
         ensure!(
-            last.elapsed() < PROPAGATION_DEADLINE,
+            last.elapsed() < time_limit(PROPAGATION_DEADLINE),
             "{kind:?} {:?}",
             last.elapsed()
         );
@@ -115,11 +116,11 @@ fn timing_a_transfer_over_tcp_waits_for_the_first_version() -> anyhow::Result<()
     // This secondary never answers the initial query for its serial.
     let silent = UdpSocket::bind("127.0.0.1:0")?;
     let corefile = format!(
-        "example.org:PORT {{\n zone\n hosts hosts\n transfer {{\n to {}\n }}\n}}\n",
+        "example.org:@dns {{\n zone\n hosts hosts\n transfer {{\n to {}\n }}\n}}\n",
         silent.local_addr()?
     );
     let hosts = "192.0.2.1 x.example.org\n";
-    let server = DnsServer::launch(|| portolan().file("hosts", hosts), &corefile)?;
+    let server = TestServer::launch(portolan().file("hosts", hosts), &corefile)?;
     let transfer = || dig(server.addr(), &["example.org", "axfr"]);
     let early = server.udp().query("example.org", RecordType::AXFR)?;
     assert_eq!(rcode(&early), ResponseCode::ServFail);
@@ -139,7 +140,7 @@ fn timing_serial_after_a_restart_exceeds_those_of_secondaries() -> anyhow::Resul
         reply.answer(Rtype::SOA, 60, &soa).send()
     })?;
     let corefile = format!(
-        "example.org:PORT a.test:PORT {{\n zone example.org {{\n ns ns.example.org 192.0.2.53\n }}\n \
+        "example.org:@dns a.test:@dns {{\n zone example.org {{\n ns ns.example.org 192.0.2.53\n }}\n \
          file db a.test\n hosts hosts\n transfer {{\n to {}\n }}\n}}\n",
         secondary.addr()
     );
@@ -148,11 +149,11 @@ fn timing_serial_after_a_restart_exceeds_those_of_secondaries() -> anyhow::Resul
         let hosts = "192.0.2.1 x.example.org x.a.test\n";
         portolan().file("db", db).file("hosts", hosts)
     };
-    let server = DnsServer::launch(launch, &corefile)?;
+    let server = TestServer::launch(launch(), &corefile)?;
     for zone in ["example.org", "a.test"] {
         let soa = || dig(server.addr(), &[zone, "soa", "+short"]).ok();
         let serial = || soa()?.split(' ').nth(2)?.parse::<u32>().ok();
-        wait_for(|| serial().filter(|serial| *serial == copy + 1))
+        eventually(|| serial().filter(|serial| *serial == copy + 1))
             .with_context(|| format!("{zone}: {:?}", soa()))?;
     }
     Ok(())

@@ -9,10 +9,10 @@ use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::Signal;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::TEST_TIMEOUT;
+use portolan_testkit::wait::eventually;
 
 use crate::support::dig;
 use crate::support::needs;
@@ -226,7 +226,7 @@ impl TransferPeer {
         let key = format!("hmac-sha256:xfr:{SECRET}");
         let wanted = || transfer(of, &["-y", &key]);
         let same = || (transfer(self.addr, &[]).ok()? == wanted().ok()?).then_some(());
-        wait_for(same).with_context(|| {
+        eventually(same).with_context(|| {
             let (own, wanted) = (transfer(self.addr, &[]), wanted());
             format!(
                 "no copy within {TEST_TIMEOUT:?}: {own:?}\nof {wanted:?}\n{}",

@@ -20,6 +20,7 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::peer::NOTIFY;
@@ -29,7 +30,6 @@ use super::peer::free_address;
 use super::peer::transfer;
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
-use crate::publish::fixture::eventually;
 use crate::support::portolan;
 
 const PRIMARY: usize = 0;
@@ -165,7 +165,7 @@ impl ServerFleet {
             KNOT => RunningServer::Other(PeerKind::Knot.secondary_with(at, primary, false, &file)?),
             _ => {
                 let process = portolan().corefile(&self.corefile(server)).start()?;
-                eventually(|| process.wait_for_line("Portolan-"))?;
+                process.wait_for_line("Portolan-")?;
                 RunningServer::Portolan(process)
             }
         });

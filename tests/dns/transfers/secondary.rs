@@ -13,7 +13,9 @@ use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::eventually_within;
+use portolan_testkit::wait::time_limit;
 
 use super::metric_sum;
 use super::peer::NOTIFY;
@@ -24,10 +26,9 @@ use super::peer::transfer;
 use crate::dns::answer::addresses;
 use crate::dns::answer::ips;
 use crate::dns::answer::rcode;
-use crate::dns::server::DnsServer;
 use crate::observe::http::get;
-use crate::publish::fixture::eventually;
 use crate::publish::fixture::soak_time;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::portolan;
 
@@ -46,26 +47,26 @@ fn primary(at: SocketAddr, zone: &str) -> anyhow::Result<TestProcess> {
         at.port()
     );
     let process = portolan().file("db", zone).corefile(&corefile).start()?;
-    eventually(|| process.wait_for_line("Portolan-"))?;
+    process.wait_for_line("Portolan-")?;
     Ok(process)
 }
 
 /// Starts a secondary for `example.org`, with `lines` added to the directive.
-fn secondary(primaries: &[SocketAddr], lines: &str) -> anyhow::Result<DnsServer> {
+fn secondary(primaries: &[SocketAddr], lines: &str) -> anyhow::Result<TestServer> {
     let primaries: Vec<String> = primaries.iter().map(ToString::to_string).collect();
     let corefile = format!(
-        "example.org:PORT {{\n secondary {{\n transfer from {}\n {lines}\n }}\n}}\n",
+        "example.org:@dns {{\n secondary {{\n transfer from {}\n {lines}\n }}\n}}\n",
         primaries.join(" ")
     );
-    DnsServer::start(&corefile)
+    TestServer::start(&corefile)
 }
 
 /// Waits until `www` resolves to 192.0.2.`last`.
-fn await_address(server: &DnsServer, last: u8) -> anyhow::Result<()> {
+fn await_address(server: &TestServer, last: u8) -> anyhow::Result<()> {
     let wanted = ips(&[&format!("192.0.2.{last}")]);
     let found = || server.udp().query("www.example.org", RecordType::A).ok();
     let found = || found().filter(|response| addresses(response) == wanted);
-    wait_for(found).with_context(|| format!("no 192.0.2.{last}: {}", server.output()))?;
+    eventually(found).with_context(|| format!("no 192.0.2.{last}: {}", server.output()))?;
     Ok(())
 }
 
@@ -92,7 +93,7 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
                     .ok()
             };
             let found = || found().filter(|response| addresses(response) == wanted);
-            wait_for(found).with_context(|| {
+            eventually(found).with_context(|| {
                 format!(
                     "{kind:?} {last}: {}\n{}",
                     copy.lines().join("\n"),
@@ -107,7 +108,10 @@ fn timing_secondary_follows_bind_nsd_and_knot() -> anyhow::Result<()> {
             peer.change(&text(last))?;
             wait_for_address(last)?;
             let time = begin.elapsed();
-            ensure!(time < Duration::from_secs(7), "{kind:?} {time:?}");
+            ensure!(
+                time < time_limit(Duration::from_secs(7)),
+                "{kind:?} {time:?}"
+            );
         }
         let count = |family: &str, labels: &[&str]| {
             let labels = [&["direction=\"in\"", "result=\"ok\""], labels].concat();
@@ -169,17 +173,14 @@ fn timing_three_hundred_transfers_are_whole() -> anyhow::Result<()> {
             .is_ok_and(|count| count >= all)
             .then_some(())
     };
-    // On a busy machine this exceeds the timeout of one `wait_for`.
-    (0..6)
-        .find_map(|_| wait_for(is_done))
-        .with_context(|| copy.lines().join("\n"))?;
+    eventually_within(Duration::from_mins(3), is_done).with_context(|| copy.lines().join("\n"))?;
     assert_eq!(
         (count("result=\"ok\"")?, count("result=\"failed\"")?),
         (all, 0.0)
     );
     let records = || metric_sum(metrics, "portolan_zone_records", &[]).ok();
     let are_whole = || records().filter(|records| *records == all * 1004.0);
-    wait_for(are_whole).with_context(|| format!("{:?} records", records()))?;
+    eventually(are_whole).with_context(|| format!("{:?} records", records()))?;
     Ok(())
 }
 
@@ -194,13 +195,13 @@ fn timing_large_zone_is_always_transferred_completely() -> anyhow::Result<()> {
     let (at, metrics) = (free_address(), free_port());
     let _primary = primary(at, &(zone(1, 86400, 1) + &hosts))?;
     let corefile = format!(
-        "example.org:PORT {{\n secondary {{\n transfer from {at}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n"
+        "example.org:@dns {{\n secondary {{\n transfer from {at}\n }}\n prometheus 127.0.0.1:{metrics}\n}}\n"
     );
     eventually(|| transfer(at, &[]))?;
     for _ in 0..if soak_time(0).is_zero() { 2 } else { 100 } {
-        let copy = DnsServer::start(&corefile)?;
-        eventually(|| await_address(&copy, 1))?;
-        let records = wait_for(|| {
+        let copy = TestServer::start(&corefile)?;
+        await_address(&copy, 1)?;
+        let records = eventually(|| {
             metric_sum(metrics, "portolan_zone_records", &[])
                 .ok()
                 .filter(|it| *it > 0.0)
@@ -218,8 +219,8 @@ fn timing_server_is_ready_once_each_first_transfer_succeeds_or_fails() -> anyhow
     let (there, ready) = (free_address(), free_port());
     let _primary = primary(there, &zone(1, 86400, 1))?;
     let start = |primary: SocketAddr| {
-        DnsServer::start(&format!(
-            "example.org:PORT {{\n secondary {{\n transfer from {primary}\n }}\n \
+        TestServer::start(&format!(
+            "example.org:@dns {{\n secondary {{\n transfer from {primary}\n }}\n \
              ready 127.0.0.1:{ready}\n}}\n"
         ))
     };
@@ -230,11 +231,11 @@ fn timing_server_is_ready_once_each_first_transfer_succeeds_or_fails() -> anyhow
         status == 503 && parts.trim() == "secondary",
         "{status} {parts}"
     );
-    copy.process().wait_for_line("cannot transfer zone")?;
-    wait_for(|| is_ready().filter(|(status, _)| *status == 200)).context("it is not ready")?;
+    copy.process.wait_for_line("cannot transfer zone")?;
+    eventually(|| is_ready().filter(|(status, _)| *status == 200)).context("it is not ready")?;
     drop(copy);
     let copy = start(there)?;
-    wait_for(|| is_ready().filter(|(status, _)| *status == 200)).context("it is not ready")?;
+    eventually(|| is_ready().filter(|(status, _)| *status == 200)).context("it is not ready")?;
     let response = copy.udp().query("www.example.org", RecordType::A)?;
     assert_eq!(addresses(&response), ips(&["192.0.2.1"]));
     Ok(())
@@ -249,8 +250,8 @@ fn timing_secondary_zone_can_be_transferred_as_soon_as_it_is_served() -> anyhow:
     let primary = primary(at, &zone(1, 86400, 1))?;
     // Delay the first transfer until after startup.
     primary.signal(Signal::SIGSTOP)?;
-    let copy = DnsServer::start(&format!(
-        "example.org:PORT {{\n secondary {{\n transfer from {at}\n }}\n transfer {{\n to *\n }}\n}}\n"
+    let copy = TestServer::start(&format!(
+        "example.org:@dns {{\n secondary {{\n transfer from {at}\n }}\n transfer {{\n to *\n }}\n}}\n"
     ))?;
     primary.signal(Signal::SIGCONT)?;
     await_address(&copy, 1)?;
@@ -289,19 +290,16 @@ fn timing_secondary_zone_expires_only_without_its_primary() -> anyhow::Result<()
         let response = copy.udp().query("www.example.org", RecordType::A).ok()?;
         (rcode(&response) == ResponseCode::ServFail).then_some(())
     };
-    wait_for(is_gone).with_context(|| copy.output())?;
-    copy.process().wait_for_line("zone has expired")?;
+    eventually(is_gone).with_context(|| copy.output())?;
+    copy.process.wait_for_line("zone has expired")?;
     // The zone is served again when the primary returns, even with the same serial.
     let _process = primary(at, &zone(1, 4, 1))?;
-    let is_back = || await_address(&copy, 1).ok();
-    (0..3)
-        .find_map(|_| is_back())
-        .with_context(|| copy.output())
+    await_address(&copy, 1).with_context(|| copy.output())
 }
 
 /// Sends a NOTIFY for `example.org` from the address `from`. Returns the two flag bytes of the
 /// response, including the rcode.
-fn notify(server: &DnsServer, from: &str) -> anyhow::Result<[u8; 2]> {
+fn notify(server: &TestServer, from: &str) -> anyhow::Result<[u8; 2]> {
     let socket = std::net::UdpSocket::bind((from, 0))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
     socket.send_to(NOTIFY, server.addr())?;
@@ -330,15 +328,12 @@ fn timing_failed_refresh_after_notify_is_retried() -> anyhow::Result<()> {
         copy.output()
     );
     assert_eq!(notify(&copy, "127.0.0.1")?, [0xa4, 0]);
-    copy.process().wait_for_line("cannot transfer zone")?;
+    copy.process.wait_for_line("cannot transfer zone")?;
     let _process = primary(at, &zone(2, 86400, 2))?;
     // RETRY is 10 s, REFRESH an hour.
-    let is_there = || await_address(&copy, 2).ok();
-    (0..3)
-        .find_map(|_| is_there())
-        .with_context(|| copy.output())?;
+    await_address(&copy, 2).with_context(|| copy.output())?;
     // A server without secondary zones answers NOTIMP.
-    let other = DnsServer::start("example.org:PORT {\n whoami\n}\n")?;
+    let other = TestServer::start("example.org:@dns {\n whoami\n}\n")?;
     assert_eq!(notify(&other, "127.0.0.1")?, [0xa0, 4]);
     Ok(())
 }
@@ -349,17 +344,17 @@ fn timing_refresh_postpones_expiry_and_retries_a_failed_save() -> anyhow::Result
     let store = directory.path().join("copies");
     std::fs::write(&store, "in the way")?;
     let _primary = primary(at, &zone(1, 6, 1))?;
-    let copy = DnsServer::start(&format!(
-        "example.org:PORT {{\n secondary {{\n transfer from {at}\n store {}\n }}\n \
+    let copy = TestServer::start(&format!(
+        "example.org:@dns {{\n secondary {{\n transfer from {at}\n store {}\n }}\n \
          prometheus 127.0.0.1:{metrics}\n}}\n",
         store.display()
     ))?;
-    copy.process().wait_for_line("copy not stored")?;
+    copy.process.wait_for_line("copy not stored")?;
     let end = || metric_sum(metrics, "portolan_zone_expiry_timestamp_seconds", &[]);
     let first = end()?;
     std::fs::remove_file(&store)?;
-    wait_for(|| end().ok().filter(|end| *end > first)).context("the end stays")?;
-    wait_for(|| store.join("example.org.zone").exists().then_some(())).context("not saved")
+    eventually(|| end().ok().filter(|end| *end > first)).context("the end stays")?;
+    eventually(|| store.join("example.org.zone").exists().then_some(())).context("not saved")
 }
 
 #[test]
@@ -372,7 +367,7 @@ fn stored_zone_is_served_without_the_primary() -> anyhow::Result<()> {
     let copy = secondary(&[at], &line)?;
     await_address(&copy, 7)?;
     let file = store.join("example.org.zone");
-    wait_for(|| file.exists().then_some(())).context("nothing is stored")?;
+    eventually(|| file.exists().then_some(())).context("nothing is stored")?;
     drop((copy, process));
     let copy = secondary(&[at], &line)?;
     await_address(&copy, 7)?;
@@ -384,20 +379,20 @@ fn stored_zone_is_served_without_the_primary() -> anyhow::Result<()> {
     let old = format!("{before}; confirmed {:020}\n{after}", 1_700_000_000);
     std::fs::write(&file, old)?;
     let copy = secondary(&[at], &line)?;
-    copy.process().wait_for_line("zone has expired")?;
+    copy.process.wait_for_line("zone has expired")?;
     let response = || copy.udp().query("www.example.org", RecordType::A).ok();
     let is_failed = || response().filter(|response| rcode(response) == ResponseCode::ServFail);
-    wait_for(is_failed).with_context(|| copy.output())?;
+    eventually(is_failed).with_context(|| copy.output())?;
     Ok(())
 }
 
 /// Reloads a server with `from` replaced by `to` in its Corefile.
-fn reload(server: &DnsServer, from: &str, to: &str) -> anyhow::Result<()> {
+fn reload(server: &TestServer, from: &str, to: &str) -> anyhow::Result<()> {
     let reloads = || server.output().matches("Reloading complete").count();
-    let (file, before) = (server.process().directory().join("Corefile"), reloads());
+    let (file, before) = (server.process.directory().join("Corefile"), reloads());
     std::fs::write(&file, std::fs::read_to_string(&file)?.replace(from, to))?;
-    server.process().signal(Signal::SIGUSR1)?;
-    wait_for(|| (reloads() > before).then_some(())).with_context(|| server.output())
+    server.process.signal(Signal::SIGUSR1)?;
+    eventually(|| (reloads() > before).then_some(())).with_context(|| server.output())
 }
 
 #[test]
@@ -405,14 +400,14 @@ fn an_unsigned_notify_from_the_primary_triggers_a_signed_query() -> anyhow::Resu
     let key = format!("secret xfr {SECRET}");
     let lines = format!("tsig {{\n{key}\nrequire all\n}}\ntransfer {{\nto 127.0.0.0/8 key xfr\n}}");
     let (primary, metrics) = super::serve("www A 192.0.2.1\n", &lines)?;
-    let copy = DnsServer::start(&format!(
-        "example.org:PORT {{\nsecondary {{\ntransfer from {} key xfr\n}}\ntsig {{\n{key}\n}}\n}}\n",
+    let copy = TestServer::start(&format!(
+        "example.org:@dns {{\nsecondary {{\ntransfer from {} key xfr\n}}\ntsig {{\n{key}\n}}\n}}\n",
         primary.addr()
     ))?;
     await_address(&copy, 1)?;
     super::replace(&primary, "www A 192.0.2.2\n")?;
     let serial = || metric_sum(metrics, "portolan_zone_serial", &[]).ok();
-    wait_for(|| serial().filter(|serial| *serial > 1.0)).context("no new version")?;
+    eventually(|| serial().filter(|serial| *serial > 1.0)).context("no new version")?;
     assert_eq!(notify(&copy, "127.0.0.7")?, [0xa0, 5]);
     assert_eq!(notify(&copy, "127.0.0.1")?, [0xa4, 0]);
     await_address(&copy, 2)
@@ -422,8 +417,8 @@ fn an_unsigned_notify_from_the_primary_triggers_a_signed_query() -> anyhow::Resu
 fn reload_that_changes_the_key_or_primary_keeps_the_zone() -> anyhow::Result<()> {
     let (old, new) = (free_address(), free_address());
     let process = primary(old, &zone(7, 86400, 7))?;
-    let copy = DnsServer::start(&format!(
-        "example.org:PORT {{\nsecondary {{\ntransfer from {old}\n}}\n\
+    let copy = TestServer::start(&format!(
+        "example.org:@dns {{\nsecondary {{\ntransfer from {old}\n}}\n\
          tsig {{\nsecret xfr {SECRET}\n}}\n}}\n"
     ))?;
     await_address(&copy, 7)?;

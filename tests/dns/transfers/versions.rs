@@ -9,9 +9,9 @@ use anyhow::ensure;
 use hickory_proto::op::Message;
 use hickory_proto::op::OpCode;
 use hickory_proto::rr::RData;
-use portolan_testkit::process::TEST_TIMEOUT;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually;
 
 use super::peer::PeerKind;
 use super::peer::free_address;
@@ -19,7 +19,6 @@ use super::serve;
 use crate::dns::clock::find_libfaketime;
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
-use crate::publish::fixture::eventually;
 use crate::support::dig;
 use crate::support::needs;
 use crate::support::portolan;
@@ -117,7 +116,8 @@ fn timing_a_secondary_follows_a_restart_with_the_clock_an_hour_back() -> anyhow:
 
 /// Acknowledges messages until the socket times out, and returns the serial of each NOTIFY.
 fn collect_notifies(socket: &UdpSocket) -> anyhow::Result<Vec<u32>> {
-    socket.set_read_timeout(Some(TEST_TIMEOUT))?;
+    // This is longer than the interval between two messages.
+    socket.set_read_timeout(Some(Duration::from_secs(10)))?;
     let (mut serials, mut buffer) = (Vec::new(), [0; 512]);
     while let Ok((length, server)) = socket.recv_from(&mut buffer) {
         let message = Message::from_vec(&buffer[..length])?;

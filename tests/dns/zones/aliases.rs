@@ -32,7 +32,7 @@ fn without_rd(name: &str) -> Query {
 fn nxdomain_after_an_alias_has_the_soa_of_the_target() -> anyhow::Result<()> {
     let upstream = denying()?;
     let corefile = format!(
-        ".:PORT {{\nfile db lan.test\nforward . {}\ncache\n}}",
+        ".:@dns {{\nfile db lan.test\nforward . {}\ncache\n}}",
         upstream.addr()
     );
     let server = serve(ZONE, &corefile)?;
@@ -55,13 +55,13 @@ fn without_rd_the_aliases_of_a_zone_are_not_followed_upstream() -> anyhow::Resul
     let hosts = "hosts {\n192.0.2.1 nas.example.net\nfallthrough\n}";
     let passing = "file db lan.test {\nfallthrough\n}";
     for (corefile, has_fallthrough) in [
-        (format!(".:PORT {{\nfile db lan.test\n{forward}\n}}"), false),
+        (format!(".:@dns {{\nfile db lan.test\n{forward}\n}}"), false),
         (
-            format!(".:PORT {{\n{passing}\n{hosts}\n{forward}\n}}"),
+            format!(".:@dns {{\n{passing}\n{hosts}\n{forward}\n}}"),
             true,
         ),
         (
-            format!("lan.test:PORT {{\nfile db\n}}\n.:PORT {{\n{hosts}\n{forward}\n}}"),
+            format!("lan.test:@dns {{\nfile db\n}}\n.:@dns {{\n{hosts}\n{forward}\n}}"),
             false,
         ),
     ] {
@@ -119,7 +119,7 @@ fn without_rd_the_alias_of_a_template_survives_a_refusing_upstream() -> anyhow::
     let upstream =
         ScriptedUpstream::start(|query| ReplyBuilder::to(query).rcode(Rcode::REFUSED).send())?;
     let corefile = format!(
-        ".:PORT {{\ntemplate IN A old.test {{\nanswer \"old.test 60 CNAME gone.example.net\"\n}}\n\
+        ".:@dns {{\ntemplate IN A old.test {{\nanswer \"old.test 60 CNAME gone.example.net\"\n}}\n\
          forward . {}\n}}",
         upstream.addr()
     );

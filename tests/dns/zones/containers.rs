@@ -9,7 +9,8 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::clock;
 use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 
 use super::ZONE_HEADER;
 use super::await_addresses;
@@ -17,12 +18,12 @@ use super::summarize;
 use crate::dns::answer::addresses;
 use crate::dns::answer::ips;
 use crate::dns::docker_names::container;
-use crate::dns::server::DnsServer;
 use crate::docker::fake::FakeEngine;
+use crate::server::TestServer;
 use crate::support::portolan;
 
 /// Queries the SOA serial of `zone`.
-fn serial(server: &DnsServer, zone: &str) -> anyhow::Result<u32> {
+fn serial(server: &TestServer, zone: &str) -> anyhow::Result<u32> {
     let response = server.udp().query(zone, RecordType::SOA)?;
     let soa = response.answers.first().context("a SOA")?.data.to_string();
     let serial = soa.split(' ').nth(2).context("a serial")?;
@@ -30,17 +31,14 @@ fn serial(server: &DnsServer, zone: &str) -> anyhow::Result<u32> {
 }
 
 /// Starts a server that combines a zone directive, a hosts file and the containers of `engine`.
-fn server(engine: &FakeEngine, file: &str, hosts: &str, zone: &str) -> anyhow::Result<DnsServer> {
+fn server(engine: &FakeEngine, file: &str, hosts: &str, zone: &str) -> anyhow::Result<TestServer> {
     let corefile = format!(
-        "example.org:PORT 168.192.in-addr.arpa:PORT other.test:PORT {{\n {zone}\n hosts hosts\n \
+        "example.org:@dns 168.192.in-addr.arpa:@dns other.test:@dns {{\n {zone}\n hosts hosts\n \
          docker-cluster {{\n {}\n host_ip 192.168.16.61\n }}\n}}\n",
         engine.property()
     );
     let file = format!("{ZONE_HEADER}{file}");
-    DnsServer::launch(
-        || portolan().file("db", &file).file("hosts", hosts),
-        &corefile,
-    )
+    TestServer::launch(portolan().file("db", &file).file("hosts", hosts), &corefile)
 }
 
 #[test]
@@ -88,13 +86,11 @@ fn each_rrset_comes_from_either_the_operator_or_a_container() -> anyhow::Result<
         let response = server.udp().query(name, RecordType::A)?;
         assert_eq!(addresses(&response), ips(&[expected]), "{name}");
     }
-    let hidden = server
-        .process()
-        .wait_for_line("name is hidden by the zone")?;
+    let hidden = server.process.wait_for_line("name is hidden by the zone")?;
     ensure!(hidden.contains("x.sub.example.org"), "{hidden}");
     // Removing the container removes its names and uncovers the file's records.
     engine.control().destroy("c1");
-    wait_for(|| {
+    eventually(|| {
         let response = server.udp().query("new.example.org", RecordType::A).ok()?;
         (summarize(&response) == "NXDomain aa, , SOA, ").then_some(())
     })
@@ -175,7 +171,7 @@ fn zone_is_synthesized_from_local_names() -> anyhow::Result<()> {
         assert_eq!(summarize(&response), expected, "{name} {qtype}");
     }
     // The first version is created once all containers are known.
-    wait_for(|| {
+    eventually(|| {
         serial(&server, "example.org")
             .ok()
             .filter(|serial| *serial > 0)
@@ -226,11 +222,11 @@ fn timing_many_changes_are_coalesced_into_few_versions() -> anyhow::Result<()> {
     );
     ensure!(serials.len() > 3, "{serials:?}");
     ensure!(serial(&server, "example.org")? >= last);
-    ensure!(slowest < Duration::from_secs(1), "{slowest:?}");
+    ensure!(slowest < time_limit(Duration::from_secs(1)), "{slowest:?}");
     // A reload keeps the serial because the contents are unchanged.
     let before = serial(&server, "example.org")?;
-    server.process().signal(nix::sys::signal::Signal::SIGHUP)?;
-    server.process().wait_for_line("eload")?;
+    server.process.signal(nix::sys::signal::Signal::SIGHUP)?;
+    server.process.wait_for_line("eload")?;
     pause(Duration::from_millis(500));
     assert_eq!(serial(&server, "example.org")?, before);
     Ok(())

@@ -15,13 +15,11 @@ use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
 use portolan_testkit::process::TestProcess;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 
-use crate::cli::fixture::ServerFixture;
 use crate::dns::answer::rcode;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::dns::dnssec::keys::run;
-use crate::dns::server::DnsServer;
 use crate::dns::transfers::peer::PeerKind;
 use crate::dns::transfers::peer::SECRET;
 use crate::dns::transfers::peer::free_address;
@@ -29,6 +27,7 @@ use crate::dns::unbound::Unbound;
 use crate::observe::http::get;
 use crate::problems::await_cleared;
 use crate::problems::await_raised;
+use crate::server::TestServer;
 use crate::support::needs;
 use crate::support::portolan;
 
@@ -92,8 +91,8 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
         bind.addr()
     );
     let _secondary = portolan().corefile(&corefile).start()?;
-    let corefile = format!(".:PORT {{\nfile db example.org\n{OTHER_NAMES}\n}}\n");
-    let file = DnsServer::launch(|| portolan().file("db", &text), &corefile)?;
+    let corefile = format!(".:@dns {{\nfile db example.org\n{OTHER_NAMES}\n}}\n");
+    let file = TestServer::launch(portolan().file("db", &text), &corefile)?;
     let compare = |serial| -> anyhow::Result<()> {
         let expected = verdicts(bind.addr(), serial, &key)?;
         let secure = expected.iter().filter(|it| it.ends_with("true")).count();
@@ -115,7 +114,7 @@ fn compare_with_bind(options: &[&str]) -> anyhow::Result<()> {
     ] {
         text = sign(&key, &format!("{text}{record}\n"), options, salt)?;
         bind.change(&text)?;
-        replace_zone(file.process(), &text)?;
+        replace_zone(&file.process, &text)?;
         compare(serial)?;
     }
     let labels = ["direction=\"in\"", "result=\"ok\"", "kind=\"ixfr\""];
@@ -160,7 +159,7 @@ fn too_many_iterations_make_denials_insecure_and_are_a_problem() -> anyhow::Resu
     };
     let text = sign("151")?;
     let corefile = "example.org:@dns {\nbind 127.0.0.1\nhealth 127.0.0.1:@health\nfile db\n}\n";
-    let site = ServerFixture::start_with(corefile, |launch, _| launch.file("db", &text))?;
+    let site = TestServer::start_with(corefile, |launch, _| launch.file("db", &text))?;
     await_raised(&site, "bad_nsec3", "151 iterations")?;
     let unbound = Unbound::validating(site.ports.server(), &[key.ds()?])?;
     for (name, qtype, expected) in [
@@ -207,7 +206,7 @@ fn verdicts(server: SocketAddr, serial: u32, key: &DnssecKeyFiles) -> anyhow::Re
         matches!(&response.answers.first()?.data, RData::SOA(soa) if soa.serial == serial)
             .then_some(())
     };
-    wait_for(has_serial).with_context(|| format!("{server} lacks the serial {serial}"))?;
+    eventually(has_serial).with_context(|| format!("{server} lacks the serial {serial}"))?;
     // Each result must come from the server's response, not from Unbound's cache.
     let options = "aggressive-nsec: no\nharden-below-nxdomain: no\ntrust-anchor-signaling: no\n";
     let unbound = Unbound::validating_with(server, &[key.ds()?], options)?;

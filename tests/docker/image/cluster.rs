@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::super::engine::TestContainer;
@@ -134,7 +134,7 @@ fn two_hosts_of_one_name_share_names_in_the_network_of_the_host() -> anyhow::Res
                 .then_some(())
         };
         // The warning appears only after both members have run for ten seconds.
-        let found = (0..3).find_map(|_| wait_for(has_warning));
+        let found = eventually(has_warning);
         found.with_context(|| format!("{:?}", logs(project.machine)))?;
         project.down()?;
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::ensure;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
 use super::super::engine::TestContainer;
@@ -216,7 +217,10 @@ fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Res
         let start = clock();
         machine.await_healthy("coredns-docker-cluster")?;
         let healthy = start.elapsed();
-        ensure!(healthy < Duration::from_secs(10), "after {healthy:?}");
+        ensure!(
+            healthy < time_limit(Duration::from_secs(10)),
+            "after {healthy:?}"
+        );
         let names = format!("{label}.example.com, both.example.com");
         apps.push(run_labeled_container(machine, "joyride.host.name", &names)?);
     }
@@ -227,7 +231,7 @@ fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Res
         site.await_answer(at, "two.example.com", two)?;
         site.await_answer(at, "nas-alias", "10.99.99.2")?;
         let both = || (site.short(at, "both.example.com").ok()?.lines().count() == 2).then_some(());
-        wait_for(both).context("a name of both hosts")?;
+        eventually(both).context("a name of both hosts")?;
         ensure_silence(&site.dig(&unknown(at, "nonexistent.example.com", "+notcp"))?)?;
         ensure!(site.fetch(&format!("http://{at}:5454/health"))? == "OK");
         let version = site.fetch(&format!("http://{at}:8081/version"))?;
@@ -241,7 +245,7 @@ fn host_network_compose_file_forms_a_cluster_with_another_image() -> anyhow::Res
         let output = site.dig(&unknown(two, "one.example.com", "+notcp")).ok()?;
         ensure_silence(&output).ok()
     };
-    wait_for(is_silent).context("a name of a host that is gone")?;
+    eventually(is_silent).context("a name of a host that is gone")?;
     site.machines[1].compose(files.path(), &[], &["down"])
 }
 
@@ -272,7 +276,7 @@ fn the_cluster_test_passes_its_five_checks_with_another_image() -> anyhow::Resul
             let replies = ask(server, "later.example.com").ok()?;
             (replies.lines().count() == servers.len()).then_some(())
         };
-        wait_for(knows_all).with_context(|| format!("{server}: {:?}", logs(machine, &nodes)))?;
+        eventually(knows_all).with_context(|| format!("{server}: {:?}", logs(machine, &nodes)))?;
     }
     let mut replies = Vec::new();
     for server in servers {

@@ -14,8 +14,7 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::super::engine::DockerEngine;
@@ -109,12 +108,9 @@ impl ImageProject {
 
     /// Waits until Docker reports the container as healthy, and returns the time since the start.
     pub(super) fn await_healthy(&self) -> anyhow::Result<Duration> {
-        // Wait longer than usual, because health checks run at Docker's own interval.
-        for _ in 0..300 {
-            if self.inspect("{{.State.Health.Status}}")? == "healthy" {
-                return Ok(self.started_at.elapsed());
-            }
-            pause(Duration::from_millis(100));
+        let status = || self.inspect("{{.State.Health.Status}}");
+        if eventually(|| status().is_ok_and(|status| status == "healthy")) {
+            return Ok(self.started_at.elapsed());
         }
         anyhow::bail!(
             "not healthy: {}\n{}",
@@ -126,7 +122,7 @@ impl ImageProject {
     /// Waits until `name` resolves to `expected`.
     pub(super) fn await_addresses(&self, name: &str, expected: &[&str]) -> anyhow::Result<()> {
         let expected: Vec<IpAddr> = ips(expected)?;
-        let found = wait_for(|| {
+        let found = eventually(|| {
             let response = self.udp().ok()?.query(name, RecordType::A).ok()?;
             let mut found = addresses(&response);
             found.sort_unstable();

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use anyhow::ensure;
-use portolan_testkit::process::wait_for;
+use portolan_testkit::wait::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -124,7 +124,7 @@ fn ensure_serving(site: &SimulatedLan, app: &Value, data: &Path) -> anyhow::Resu
 /// Waits until a client on another host gets this address at port 53.
 fn await_answer(site: &SimulatedLan, name: &str, address: &str) -> anyhow::Result<()> {
     let server = format!("@{}", site.machines[0].address());
-    let answered = wait_for(|| {
+    let answered = eventually(|| {
         let output = site
             .dig(&[&server, "+short", "+time=1", "+tries=1", name])
             .ok()?;

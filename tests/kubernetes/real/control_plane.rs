@@ -8,9 +8,8 @@ use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::clock;
 use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::wait::eventually_within;
 use serde_json::Value;
 use serde_json::json;
 use tempfile::TempDir;
@@ -83,12 +82,8 @@ impl ControlPlane {
              --service-account-signing-key-file={at}/server.key \
              --service-cluster-ip-range=10.96.0.0/24"
         ))?;
-        let began = clock();
-        while let Err(error) = self.kubectl("get --raw /readyz") {
-            let log = server.lines().join("\n");
-            ensure!(began.elapsed() < Duration::from_mins(5), "{error}\n{log}");
-            pause(Duration::from_secs(1));
-        }
+        eventually_within(Duration::from_mins(5), || self.kubectl("get --raw /readyz"))
+            .map_err(|error| error.context(server.lines().join("\n")))?;
         self.server = Some(server);
         Ok(())
     }

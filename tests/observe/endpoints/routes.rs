@@ -3,8 +3,8 @@
 use anyhow::ensure;
 use portolan_testkit::process::free_port;
 
-use crate::cli::fixture::ServerFixture;
 use crate::observe::http;
+use crate::server::TestServer;
 
 /// A Corefile with all endpoints, including `/version`.
 const COREFILE: &str = ".:@dns {
@@ -35,7 +35,7 @@ const OTHERS: [&str; 5] = ["PUT", "DELETE", "OPTIONS", "PATCH", "TRACE"];
 fn every_path_accepts_its_methods_and_lists_them_in_allow() -> anyhow::Result<()> {
     let version = free_port();
     let address = format!("127.0.0.1:{version}");
-    let site = ServerFixture::start_with(COREFILE, |launch, _| {
+    let site = TestServer::start_with(COREFILE, |launch, _| {
         let launch = launch.args(["-log-format", "text"]);
         launch.env("COREDNS_VERSION_PORT", &address)
     })?;
@@ -79,7 +79,7 @@ fn every_path_accepts_its_methods_and_lists_them_in_allow() -> anyhow::Result<()
 
 #[test]
 fn responses_have_the_exact_status_type_and_body() -> anyhow::Result<()> {
-    let site = ServerFixture::start(COREFILE)?;
+    let site = TestServer::start(COREFILE)?;
     for (method, path, fields, status, content_type, body) in [
         ("GET", "/health", &[][..], 200, TEXT, "OK"),
         ("GET", "/members", &[], 200, JSON, "[]"),

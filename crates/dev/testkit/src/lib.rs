@@ -12,3 +12,4 @@ pub mod netns;
 pub mod process;
 pub mod tls;
 pub mod upstream;
+pub mod wait;

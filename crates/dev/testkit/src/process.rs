@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::PoisonError;
 use std::thread;
+use std::thread::JoinHandle;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -36,11 +37,12 @@ use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
+use crate::wait::eventually;
+pub use crate::wait::eventually as wait_for;
+use crate::wait::eventually_within;
+
 /// The ports that tests choose from: above the well-known ones and below Linux's ephemeral range.
 const TEST_PORT_RANGE: Range<u16> = 10_000..32_000;
-
-/// The default time that a test waits for a condition before it fails.
-pub const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A loopback address with an ephemeral port.
 const ANY_PORT: &str = "127.0.0.1:0";
@@ -52,12 +54,14 @@ pub struct TestProcess {
     child: Child,
     /// The lines written to stdout and stderr so far.
     lines: Arc<Mutex<Vec<String>>>,
+    /// The threads that collect `lines`.
+    readers: Vec<JoinHandle<()>>,
     /// The working directory, which is removed on drop.
     directory: TempDir,
 }
 
 /// A builder for starting a program in a temporary directory with a clean environment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ProcessBuilder {
     binary: PathBuf,
     arguments: Vec<String>,
@@ -157,20 +161,22 @@ impl ProcessBuilder {
             child.stdout.take().map(|stream| Box::new(stream) as Box<_>),
             child.stderr.take().map(|stream| Box::new(stream) as Box<_>),
         ];
+        let mut readers = Vec::new();
         for stream in streams.into_iter().flatten() {
             let lines = Arc::clone(&lines);
-            thread::spawn(move || {
+            readers.push(thread::spawn(move || {
                 for line in BufReader::new(stream).lines().map_while(Result::ok) {
                     lines
                         .lock()
                         .unwrap_or_else(PoisonError::into_inner)
                         .push(line);
                 }
-            });
+            }));
         }
         Ok(TestProcess {
             child,
             lines,
+            readers,
             directory,
         })
     }
@@ -199,9 +205,9 @@ impl TestProcess {
     ///
     /// # Errors
     ///
-    /// Fails if there is none within [`TEST_TIMEOUT`]. The error includes all output.
+    /// Fails if there is none within a minute. The error includes all output.
     pub fn wait_for_line(&self, text: &str) -> anyhow::Result<String> {
-        wait_for(|| self.lines().into_iter().find(|line| line.contains(text)))
+        eventually(|| self.lines().into_iter().find(|line| line.contains(text)))
             .with_context(|| format!("no line with {text:?} in:\n{}", self.lines().join("\n")))
     }
 
@@ -219,11 +225,13 @@ impl TestProcess {
     ///
     /// # Errors
     ///
-    /// Fails if it is still running after [`TEST_TIMEOUT`].
+    /// Fails if it is still running after a minute.
     pub fn wait(&mut self) -> anyhow::Result<ExitStatus> {
-        let status = wait_for(|| self.child.try_wait().ok().flatten());
-        // Give the reader threads time to collect the last lines.
-        pause(Duration::from_millis(20));
+        let status = eventually(|| self.child.try_wait().ok().flatten());
+        // Collect the last lines. The pipes stay open if the process has left children behind.
+        eventually_within(Duration::from_secs(5), || {
+            self.readers.iter().all(JoinHandle::is_finished)
+        });
         status.with_context(|| format!("still running:\n{}", self.lines().join("\n")))
     }
 
@@ -287,23 +295,6 @@ impl Drop for TestProcess {
     fn drop(&mut self) {
         drop(self.child.kill());
         drop(self.child.wait());
-    }
-}
-
-/// Calls `poll` until it returns `Some`, or returns `None` after [`TEST_TIMEOUT`]. A slow `poll`,
-/// such as one that starts a program, is called less often so that it does not occupy a core.
-pub fn wait_for<T>(mut poll: impl FnMut() -> Option<T>) -> Option<T> {
-    let start = clock();
-    loop {
-        let polled_at = clock();
-        if let Some(answer) = poll() {
-            return Some(answer);
-        }
-        if start.elapsed() > TEST_TIMEOUT {
-            return None;
-        }
-        let rest = 3 * polled_at.elapsed();
-        pause(rest.clamp(Duration::from_millis(5), Duration::from_millis(100)));
     }
 }
 

@@ -137,14 +137,14 @@ struct LoadLog {
 }
 
 impl LoadPlan {
-    /// Creates a plan that queries the A records of one name, with a timeout of two seconds.
+    /// Creates a plan that queries the A records of one name, with the default response timeout.
     pub fn new(name: &str, rate: u32, duration: Duration) -> Self {
         Self {
             names: vec![name.to_owned()],
             qtype: RecordType::A,
             rate,
             duration,
-            timeout: Duration::from_secs(2),
+            timeout: super::TIMEOUT,
         }
     }
 
@@ -411,8 +411,8 @@ impl LoadState {
 impl std::fmt::Debug for LoadState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("LoadState")
-            .field("account", &self.log)
-            .field("patience", &self.timeout)
+            .field("log", &self.log)
+            .field("timeout", &self.timeout)
             .finish_non_exhaustive()
     }
 }

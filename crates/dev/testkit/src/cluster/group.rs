@@ -16,6 +16,7 @@ use super::host::next_cluster;
 use crate::netns::VirtualNetwork;
 use crate::process::clock;
 use crate::process::pause;
+use crate::wait::TEST_TIMEOUT;
 
 /// A group of test nodes, numbered from 0, which all use the first two as seeds. Each node starts
 /// with one container, `self`, whose DNS name is [`TestCluster::own_name`].
@@ -115,7 +116,7 @@ impl TestCluster {
         self.nodes.iter_mut().try_for_each(TestNode::start)?;
         self.nodes.iter().try_for_each(TestNode::await_ready)?;
         let all = self.all();
-        self.settle(&all, &self.expected(&all), JOIN_TIMEOUT)
+        self.settle(&all, &self.expected(&all), TEST_TIMEOUT)
     }
 
     /// Returns the records that should be served while only the nodes in `alive` are running.
@@ -260,8 +261,6 @@ impl TestCluster {
 
 /// The maximum number of nodes whose output is included in an error.
 const MAX_NODES_IN_ERROR: usize = 3;
-
-const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time allowed for a node to answer all queries of one sweep.
 const SWEEP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -27,7 +27,7 @@ use crate::docker::FakeContainer;
 use crate::process::ProcessBuilder;
 use crate::process::Signal;
 use crate::process::TestProcess;
-use crate::process::wait_for;
+use crate::wait::eventually;
 
 /// A server process under test with its own fake Docker Engine. The process runs after
 /// [`TestNode::start`] and can be stopped and restarted; the engine and its containers persist.
@@ -128,7 +128,7 @@ impl TestNode {
             let is_taken = count(RELOAD_SUCCEEDED) > taken;
             (is_taken || count(RELOAD_FAILED) > refused).then_some(is_taken)
         };
-        wait_for(outcome).with_context(|| format!("no reload\n{}", self.output()))
+        eventually(outcome).with_context(|| format!("no reload\n{}", self.output()))
     }
 
     /// Waits until `/ready` succeeds.
@@ -137,7 +137,7 @@ impl TestNode {
     ///
     /// Fails on a timeout.
     pub fn await_ready(&self) -> anyhow::Result<()> {
-        wait_for(|| self.is_ready().then_some(()))
+        eventually(|| self.is_ready().then_some(()))
             .with_context(|| format!("{} is not ready\n{}", self.settings.name, self.output()))
     }
 
@@ -372,18 +372,14 @@ impl TestNode {
     ///
     /// # Errors
     ///
-    /// Fails after three times the usual timeout, because some conditions are logged only after
-    /// they have persisted.
+    /// Fails on a timeout.
     pub fn await_line(&self, words: &[&str]) -> anyhow::Result<String> {
         let has_all = |line: &String| {
             let line = line.to_lowercase();
             words.iter().all(|word| line.contains(&word.to_lowercase()))
         };
         let find = || self.lines().into_iter().find(has_all);
-        wait_for(find)
-            .or_else(|| wait_for(find))
-            .or_else(|| wait_for(find))
-            .with_context(|| format!("no line with {words:?}\n{}", self.output()))
+        eventually(find).with_context(|| format!("no line with {words:?}\n{}", self.output()))
     }
 
     fn end(&mut self, signal: Signal) -> anyhow::Result<ExitStatus> {

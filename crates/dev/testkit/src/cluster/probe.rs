@@ -56,9 +56,9 @@ impl NodeProbe {
     ///
     /// # Errors
     ///
-    /// Fails if no response arrives within one second.
+    /// Fails if no response arrives in time.
     pub fn query(&self, name: &str) -> anyhow::Result<ProbeReply> {
-        self.sweep(&[name], Duration::from_secs(1))?
+        self.sweep(&[name], crate::client::TIMEOUT)?
             .remove(name)
             .with_context(|| format!("no answer about {name}"))
     }

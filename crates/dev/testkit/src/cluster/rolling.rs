@@ -10,6 +10,7 @@ use crate::client::LoadPlan;
 use crate::client::LoadReport;
 use crate::process::clock;
 use crate::process::pause;
+use crate::wait::TEST_TIMEOUT;
 
 /// The results of a rolling restart.
 #[derive(Debug, Default)]
@@ -76,7 +77,7 @@ pub fn restart_all(cluster: &mut TestCluster, rate: u32) -> anyhow::Result<Rolli
         *load = Some(start_load(cluster, number, &plan, &bounds)?);
         results
             .settled
-            .add(cluster.settle(&all, &expected, REJOIN_TIMEOUT)?);
+            .add(cluster.settle(&all, &expected, TEST_TIMEOUT)?);
         // Give responses that are still in flight time to be checked against the old bounds.
         pause(Duration::from_millis(100));
         bounds.set(expected.clone(), expected.clone());
@@ -102,9 +103,6 @@ fn start_load(
 }
 
 const PAUSE_BETWEEN_RESTARTS: Duration = Duration::from_millis(700);
-
-/// The time allowed for the cluster to converge after a restart.
-const REJOIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The planned duration of each load, longer than the whole rolling restart.
 const MAX_LOAD_DURATION: Duration = Duration::from_secs(120);
