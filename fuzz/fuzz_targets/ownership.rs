@@ -5,5 +5,5 @@
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: &[u8]| {
-    portolan_publish::mark::fuzz::check(input);
+    portolan_publish::ownership::fuzz::check(input);
 });

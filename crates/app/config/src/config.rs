@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use portolan_corefile::address::ListenAddress;
+use portolan_corefile::position::Located;
+use portolan_wan::directive::WanAddress;
+
 use crate::directive::ServerBlock;
 use crate::directive::console::ConsoleSettings;
 use crate::directive::errors::ReportLevel;
 use crate::directive::reload::Reload;
-use crate::directive::wan_address::WanAddress;
-use portolan_corefile::address::ListenAddress;
-use portolan_corefile::position::Located;
 
 /// A complete configuration that has passed validation.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,12 +8,12 @@ use std::sync::LazyLock;
 use portolan_corefile::position::Located;
 use portolan_corefile::token::RawBlock;
 use portolan_corefile::token::Token;
+use portolan_server::tsig;
 use sha2::Digest as _;
 use sha2::Sha512;
 
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::ClusterSecret;
-use crate::directive::tsig;
 
 /// Returns the hexadecimal SHA-512 of the blocks' words. Positions and comments do not affect it,
 /// but the boundaries of lines and blocks do. Secrets are included, even those that come from

@@ -6,43 +6,18 @@
 //! `FORM` describes the syntax. If the directive affects queries, its `note` describes what it
 //! does.
 
-pub(crate) mod auto;
-pub(crate) mod bind;
-pub(crate) mod cache;
-pub(crate) mod cancel;
 pub(crate) mod console;
 pub(crate) mod debug;
-pub(crate) mod dnssec;
 pub(crate) mod docker_cluster;
 pub(crate) mod errors;
-pub(crate) mod file;
-pub(crate) mod forward;
 pub(crate) mod health;
-pub(crate) mod hosts;
-pub(crate) mod https;
-pub(crate) mod k8s_gateway;
 pub(crate) mod log;
 pub(crate) mod loop_detection;
 pub(crate) mod metadata;
-pub(crate) mod multisocket;
-pub(crate) mod pool;
 pub(crate) mod prometheus;
-pub(crate) mod proxyproto;
-pub(crate) mod publish;
-pub(crate) mod quic;
 pub(crate) mod ready;
 pub(crate) mod reload;
 pub(crate) mod root;
-pub(crate) mod rrl;
-pub(crate) mod secondary;
-pub(crate) mod timeouts;
-pub(crate) mod tls;
-pub(crate) mod traefik_externals;
-pub(crate) mod transfer;
-pub(crate) mod tsig;
-pub(crate) mod view;
-pub(crate) mod wan_address;
-pub(crate) mod zone;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -50,21 +25,23 @@ use std::sync::Arc;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use auto::ZoneDirectory;
-use bind::Bind;
-use cache::CacheSettings;
 use console::ConsoleSettings;
-use dnssec::Dnssec;
 use docker_cluster::DockerCluster;
 use errors::ErrorLog;
-use file::ZoneFile;
-use forward::ForwardStanza;
 use health::HealthSettings;
-use hosts::Hosts;
-use https::HttpsLimits;
-use k8s_gateway::K8sGateway;
 use log::LogRule;
-use multisocket::Multisocket;
+use portolan_authority::auto;
+use portolan_authority::auto::ZoneDirectory;
+use portolan_authority::dnssec;
+use portolan_authority::dnssec::Dnssec;
+use portolan_authority::file;
+use portolan_authority::file::ZoneFile;
+use portolan_authority::secondary;
+use portolan_authority::secondary::SecondaryZones;
+use portolan_authority::transfer;
+use portolan_authority::transfer::Transfer;
+use portolan_authority::zone;
+use portolan_authority::zone::SynthesizedZone;
 use portolan_basic::BasicDirectives;
 use portolan_basic::DirectiveGroup;
 use portolan_corefile::form::DirectiveForm;
@@ -74,24 +51,47 @@ use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::BlockSetup;
 use portolan_dnstap::directive as dnstap;
 use portolan_dnstap::directive::Dnstap;
+use portolan_files::hosts::directive as hosts;
+use portolan_files::hosts::directive::Hosts;
+use portolan_files::traefik::directive as traefik_externals;
+use portolan_files::traefik::directive::TraefikExternals;
+use portolan_forward::CacheConfig;
+use portolan_forward::ForwardConfig;
+use portolan_forward::cache_setup as cache;
+use portolan_forward::forward_setup as forward;
+use portolan_kubernetes::directive as k8s_gateway;
+use portolan_kubernetes::directive::K8sGateway;
+use portolan_pool::directive as pool;
 use portolan_proto::Name;
+use portolan_publish::Publish;
+use portolan_publish::setup as publish;
+use portolan_server::bind;
+use portolan_server::bind::Bind;
+use portolan_server::cancel;
+use portolan_server::https;
+use portolan_server::https::HttpsLimits;
+use portolan_server::multisocket;
+use portolan_server::multisocket::SocketOptions;
+use portolan_server::proxyproto;
+use portolan_server::proxyproto::TrustedProxies;
+use portolan_server::quic;
+use portolan_server::quic::QuicLimits;
+use portolan_server::rrl;
+use portolan_server::rrl::RateLimits;
+use portolan_server::timeouts;
+use portolan_server::timeouts::Timeouts;
+use portolan_server::tls;
+use portolan_server::tls::Tls;
+use portolan_server::tsig;
+use portolan_server::tsig::Tsig;
+use portolan_server::view;
+use portolan_server::view::View;
 use portolan_target::PoolDefinition;
+use portolan_wan::directive as wan_address;
+use portolan_wan::directive::WanAddress;
 use prometheus::Prometheus;
-use proxyproto::ProxyProto;
-use publish::Publish;
-use quic::Quic;
 use ready::Ready;
 use reload::Reload;
-use rrl::Rrl;
-use secondary::SecondaryZones;
-use timeouts::Timeouts;
-use tls::Tls;
-use traefik_externals::TraefikExternals;
-use transfer::Transfer;
-use tsig::Tsig;
-use view::View;
-use wan_address::WanAddress;
-use zone::SynthesizedZone;
 
 /// The part that a directive plays in handling queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -225,9 +225,9 @@ directives! {
     /// Names from Traefik's files.
     traefik_externals: Option<Located<TraefikExternals>> => Fixed,
     /// The cache of forwarded answers.
-    cache: Option<Located<CacheSettings>> => Fixed,
+    cache: Option<Located<CacheConfig>> => Fixed,
     /// The forwarding rules, tried in this order.
-    forward: Vec<Located<ForwardStanza>> => Fixed,
+    forward: Vec<Located<ForwardConfig>> => Fixed,
     ..LateStages => Last,
 
     // The directives that configure the listener or the process.
@@ -246,7 +246,7 @@ directives! {
     /// The publishers that write names to external DNS servers.
     publish: Vec<Located<Publish>> => Setting,
     /// The UDP sockets of each address.
-    multisocket: Option<Located<Multisocket>> => Setting,
+    multisocket: Option<Located<SocketOptions>> => Setting,
     /// The readiness endpoint.
     ready: Option<Located<Ready>> => Setting,
     /// The base directory of relative paths.
@@ -258,11 +258,11 @@ directives! {
     /// Limits for DNS over HTTPS.
     https: Option<Located<HttpsLimits>> => Setting,
     /// Limits for DNS over QUIC.
-    quic: Option<Located<Quic>> => Setting,
+    quic: Option<Located<QuicLimits>> => Setting,
     /// The proxies whose PROXY protocol headers are trusted.
-    proxyproto: Option<Located<ProxyProto>> => Setting,
+    proxyproto: Option<Located<TrustedProxies>> => Setting,
     /// Response rate limits; the one with the closest zone applies.
-    rrl: Vec<Located<Rrl>> => Setting,
+    rrl: Vec<Located<RateLimits>> => Setting,
     /// The certificates of encrypted listeners.
     tls: Option<Located<Tls>> => Setting,
     /// The settings of public address discovery.

@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use portolan_proto::Name;
-
-use crate::directive::ServerBlock;
-use crate::directive::bind::BindTarget;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::key::Scheme;
 use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 use portolan_corefile::position::SourcePosition;
+use portolan_proto::Name;
+use portolan_server::bind::BindTarget;
+
+use crate::directive::ServerBlock;
 
 /// The key position and block that serve a zone, by bind address (`None` for all addresses).
 type ZoneListeners<'a> = BTreeMap<Option<BindTarget>, (&'a SourcePosition, &'a ServerBlock)>;

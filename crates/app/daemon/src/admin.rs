@@ -16,18 +16,18 @@ use crate::services::SharedServices;
 
 /// Returns all routes.
 pub(crate) fn routes(
-    parts: &SharedServices,
+    services: &SharedServices,
     metrics: &MetricsRegistry,
     readiness: &Readiness,
 ) -> Vec<AdminRoute> {
     let mut routes = vec![
-        members::route(parts.clusters.clone()),
-        flush_route(parts.caches.clone()),
+        members::route(services.clusters.clone()),
+        flush_route(services.caches.clone()),
         version::route(),
-        wan_raw_route(parts.sources.wan.clone()),
-        wan_page_route(parts.sources.wan.clone()),
+        wan_raw_route(services.sources.wan.clone()),
+        wan_page_route(services.sources.wan.clone()),
     ];
-    routes.extend(publish::routes(&parts.publishers, readiness));
-    routes.extend(console::start(parts, metrics, readiness).routes());
+    routes.extend(portolan_publish::routes(&services.publishers, readiness));
+    routes.extend(console::start(services, metrics, readiness).routes());
     routes
 }

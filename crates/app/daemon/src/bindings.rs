@@ -12,8 +12,6 @@ use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_config::Bind;
-use portolan_config::BindTarget;
 use portolan_config::Located;
 use portolan_config::ValidatedConfig;
 use portolan_forward::HostInterfaceAddress;
@@ -21,6 +19,8 @@ use portolan_problems::Problem;
 use portolan_problems::ProblemReporter;
 use portolan_server::Server;
 use portolan_server::bind;
+use portolan_server::bind::Bind;
+use portolan_server::bind::BindTarget;
 use tokio::time::Instant;
 use tokio::time::sleep_until;
 

@@ -59,11 +59,11 @@ impl Generation {
     pub(crate) async fn prepare(
         &self,
         config: &ValidatedConfig,
-        parts: &mut SharedServices,
+        services: &mut SharedServices,
         load_timeout: Duration,
     ) -> anyhow::Result<PendingGeneration> {
-        let mut next = PendingGeneration::new(&parts.stop);
-        match GenerationBuilder::new(&self.retained, &mut next, parts)
+        let mut next = PendingGeneration::new(&services.stop);
+        match GenerationBuilder::new(&self.retained, &mut next, services)
             .build(config)
             .await
         {
@@ -80,7 +80,7 @@ impl Generation {
                 Ok(next)
             }
             Err(error) => {
-                self.discard(next, parts).await;
+                self.discard(next, services).await;
                 Err(error)
             }
         }
@@ -88,7 +88,7 @@ impl Generation {
 
     /// Makes `next` the current generation and stops everything that it does not reuse. Call this
     /// once its listeners are served.
-    pub(crate) fn hand_over(&mut self, next: PendingGeneration, parts: &SharedServices) {
+    pub(crate) fn hand_over(&mut self, next: PendingGeneration, services: &SharedServices) {
         let PendingGeneration {
             retained,
             identities,
@@ -112,31 +112,31 @@ impl Generation {
         for source in kept {
             self.retained.sources.push(source);
         }
-        clusters::hand_over(before.clusters, &self.retained.clusters, &parts.tasks);
-        parts.clusters.replace(&self.retained.clusters);
-        parts.publishers.replace(publishers);
+        clusters::hand_over(before.clusters, &self.retained.clusters, &services.tasks);
+        services.clusters.replace(&self.retained.clusters);
+        services.publishers.replace(publishers);
         for source in ended {
-            source.retire(&parts.sources);
+            source.retire(&services.sources);
         }
         self.stop.cancel();
         self.flush_errors();
         self.stop = stop;
         activated.cancel();
-        parts.caches.replace(self.retained.caches.all());
+        services.caches.replace(self.retained.caches.all());
         let sources = self.retained.sources.all().iter().map(RunningSource::info);
-        parts.active_config.replace(blocks, sources.collect());
+        services.active_config.replace(blocks, sources.collect());
         pools::hand_over(
             self.retained.sources.all(),
             &self.retained.clusters,
-            &parts.sources,
+            &services.sources,
             &self.stop,
         );
-        self.configure_public_address(wan.as_ref(), parts);
+        self.configure_public_address(wan.as_ref(), services);
         self.lameduck = lameduck;
         self.reporters = reporters;
-        parts.plugin_enabled.reset();
+        services.plugin_enabled.reset();
         for ([server, zone, view], name) in enabled {
-            parts
+            services
                 .plugin_enabled
                 .with_label_values(&[&*server, &zone, &view, name])
                 .set(1);
@@ -144,37 +144,37 @@ impl Generation {
     }
 
     /// Reconfigures public address discovery, or stops it if `settings` is `None`.
-    fn configure_public_address(&self, settings: Option<&WanSettings>, parts: &SharedServices) {
-        let wan = &parts.sources.wan;
-        wan.configure(settings, &parts.tasks, &parts.stop);
+    fn configure_public_address(&self, settings: Option<&WanSettings>, services: &SharedServices) {
+        let wan = &services.sources.wan;
+        wan.configure(settings, &services.tasks, &services.stop);
         if settings.is_none() {
             return wan.update_records("", &[]);
         }
         let (table, layout) = (
-            Arc::clone(&parts.table),
-            Arc::clone(&parts.active_config.load()),
+            Arc::clone(&services.table),
+            Arc::clone(&services.active_config.load()),
         );
-        let work = wan::track_records(wan.clone(), table, parts.sources.builder.clone(), layout);
-        parts
+        let work = wan::track_records(wan.clone(), table, services.sources.builder.clone(), layout);
+        services
             .tasks
             .spawn(self.stop.clone().run_until_cancelled_owned(work));
     }
 
     /// Delays readiness until the new sources, zones and cluster members of `next` have loaded.
-    pub(crate) fn gate_readiness(&self, next: &PendingGeneration, parts: &SharedServices) {
+    pub(crate) fn gate_readiness(&self, next: &PendingGeneration, services: &SharedServices) {
         for source in next.retained.sources.all() {
-            source.gate_readiness(&parts.sources);
+            source.gate_readiness(&services.sources);
         }
-        parts.zones.gate_readiness(&parts.sources.readiness);
+        services.zones.gate_readiness(&services.sources.readiness);
         let (next, before) = (&next.retained.clusters, &self.retained.clusters);
-        clusters::gate_readiness(next, before, &parts.sources.readiness, &parts.stop);
+        clusters::gate_readiness(next, before, &services.sources.readiness, &services.stop);
     }
 
     /// Stops everything that was started for a generation that will not be activated.
-    pub(crate) async fn discard(&self, next: PendingGeneration, parts: &SharedServices) {
+    pub(crate) async fn discard(&self, next: PendingGeneration, services: &SharedServices) {
         next.stop.cancel();
         for source in next.retained.sources.into_vec() {
-            source.discard(&parts.sources).await;
+            source.discard(&services.sources).await;
         }
         clusters::discard(next.retained.clusters, &self.retained.clusters).await;
     }

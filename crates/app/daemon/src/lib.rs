@@ -11,16 +11,11 @@
 
 #![forbid(unsafe_code)]
 
-mod access;
-mod active_config;
-mod active_zones;
-mod addresses;
 mod admin;
 mod bindings;
 mod check;
 mod clusters;
 mod console;
-mod flush;
 mod generation;
 mod hooks;
 mod load;
@@ -42,17 +37,16 @@ mod signals;
 mod source;
 mod startup;
 mod tls;
-mod translate;
 mod version;
 mod wan;
 
-pub use self::addresses::key as block_key;
 pub use self::check::CheckFinding;
 pub use self::check::WOULD_NOT_START;
 pub use self::check::check;
 pub use self::load::ConfigOrigin;
 pub use self::load::LoadError;
 pub use self::load::redact;
+pub use self::location::block_key;
 pub use self::options::LogFormat;
 pub use self::options::ServerOptions;
 pub use self::publish_once::PublishOnce;

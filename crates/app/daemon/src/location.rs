@@ -1,11 +1,12 @@
 //! Configuration locations for errors that show only at run time, such as a port that cannot be
 //! opened.
 
-use portolan_corefile::location::ConfigLocation;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 
+use portolan_corefile::location::ConfigLocation;
+use portolan_proto::Name;
 use portolan_server::ListenAddr;
 use portolan_telemetry::admin;
 
@@ -96,5 +97,13 @@ fn remedy(kind: ErrorKind, port: &str, another: &str) -> String {
                 .to_owned()
         }
         _ => String::new(),
+    }
+}
+
+/// Formats a zone and port as the key of a server block.
+pub fn block_key(scheme: &str, zone: &Name, port: u16) -> String {
+    match scheme {
+        "dns" => format!("{zone}:{port}"),
+        _ => format!("{scheme}://{zone}:{port}"),
     }
 }

@@ -9,20 +9,19 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
-use portolan_config::BindTarget;
 use portolan_config::ValidatedConfig;
 use portolan_docker::HostIps;
 use portolan_docker::LostAddresses;
 use portolan_forward::HostInterfaceAddress;
 use portolan_forward::NeighborNetworks;
 use portolan_server::HostNetworks;
+use portolan_server::bind;
+use portolan_server::bind::BindTarget;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-use crate::addresses;
 
 /// A handle to the current addresses and networks of this host. Clones share their state.
 #[derive(Clone, Debug)]
@@ -115,7 +114,7 @@ impl NetworkMonitor {
 /// `None` if they cannot be listed.
 fn update(neighbors: &NeighborNetworks, networks: &HostNetworks) -> Option<BTreeSet<IpAddr>> {
     // If the interfaces cannot be listed, keep the previous state.
-    let interfaces = addresses::interfaces().ok()?;
+    let interfaces = bind::interfaces().ok()?;
     neighbors.set(&interfaces);
     let network = |own: &HostInterfaceAddress| IpNet::new(own.address, own.prefix).ok();
     networks.set(interfaces.iter().filter_map(network).collect());

@@ -3,7 +3,6 @@
 
 mod pool;
 mod tsig;
-mod view;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +101,11 @@ impl BlockPipeline {
             handlers.add_listener_response_filter(ResponsePhase::Edit, move |_| Arc::clone(&pools));
         }
         Ok(Self {
-            view: view::view(block),
+            view: block
+                .view
+                .as_ref()
+                .map(|view| view.compiled.clone())
+                .unwrap_or_default(),
             handlers,
             transfers: zones.as_ref().and_then(|zones| zones.transfers.clone()),
             notified: zones.as_ref().and_then(|zones| zones.notified.clone()),

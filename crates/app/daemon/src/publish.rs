@@ -2,11 +2,10 @@
 
 use portolan_config::Located;
 use portolan_config::ServerBlock;
-pub(crate) use portolan_publish::DesiredCollector;
-pub(crate) use portolan_publish::PlannedPublisher;
-pub(crate) use portolan_publish::Publishers;
-pub(crate) use portolan_publish::ZoneReport;
-pub(crate) use portolan_publish::routes;
+use portolan_publish::DesiredCollector;
+use portolan_publish::PlannedPublisher;
+use portolan_publish::Publishers;
+use portolan_publish::routes;
 use portolan_target::AddressTarget;
 
 use crate::source::RunningSource;

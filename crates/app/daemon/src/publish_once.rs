@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
-use portolan_config::Publish;
 use portolan_config::ServerBlock;
 use portolan_config::ValidatedConfig;
 use portolan_proto::Name;
+use portolan_publish::Publish;
 use portolan_publish::RunResult;
 use portolan_table::DesiredState;
 use portolan_telemetry::metrics::MetricsRegistry;
@@ -73,13 +73,13 @@ async fn run_cycles(
     args: &PublishOnce<'_>,
     metrics: &MetricsRegistry,
 ) -> anyhow::Result<RunResult> {
-    let mut parts = SharedServices::new(metrics, &Readiness::default(), &Handle::current())?;
+    let mut services = SharedServices::new(metrics, &Readiness::default(), &Handle::current())?;
     if let Some(wan) = config.wan_address.as_ref().filter(|_| !args.withdraw) {
-        let mut public = parts.sources.wan.public();
-        parts
+        let mut public = services.sources.wan.public();
+        services
             .sources
             .wan
-            .configure(Some(&wan.settings), &parts.tasks, &parts.stop);
+            .configure(Some(&wan.settings), &services.tasks, &services.stop);
         // If the public address is not found, the names that point to it are left unchanged.
         drop(
             tokio::time::timeout(
@@ -94,7 +94,7 @@ async fn run_cycles(
     for block in config.blocks.iter().filter(|it| !it.publish.is_empty()) {
         let desired = match args.withdraw {
             true => None,
-            false => Some(load_desired_state(block, &mut parts).await?),
+            false => Some(load_desired_state(block, &mut services).await?),
         };
         for directive in &block.publish {
             let mut directive = directive.value.clone();
@@ -105,7 +105,7 @@ async fn run_cycles(
                 None => BTreeSet::new(),
             };
             unwanted.retain(|name| !take_over.contains(name));
-            let cycle = parts
+            let cycle = services
                 .publishers
                 .run_once(&directive, desired.as_ref(), take_over);
             worst = worst.max(Some(cycle.await));
@@ -147,7 +147,7 @@ fn wanted_among(
 /// Starts the sources of a block, and returns their desired records once all of them have loaded.
 async fn load_desired_state(
     block: &ServerBlock,
-    parts: &mut SharedServices,
+    services: &mut SharedServices,
 ) -> anyhow::Result<DesiredState> {
     ensure!(
         block.docker_cluster.iter().all(|it| !it.cluster.enabled),
@@ -155,9 +155,9 @@ async fn load_desired_state(
          publish, and use 'dry_run' to preview the changes"
     );
     let mut sources = Vec::new();
-    for config in parts.directives.sources(block) {
-        let layer = parts.layers.allocate(|_| true);
-        let source = RunningSource::start(&*config, layer, &[], &parts.sources).await?;
+    for config in services.directives.sources(block) {
+        let layer = services.layers.allocate(|_| true);
+        let source = RunningSource::start(&*config, layer, &[], &services.sources).await?;
         if source.desired().is_none() {
             continue;
         }
@@ -182,9 +182,9 @@ async fn load_desired_state(
         sources.push(source);
     }
     let sources: Vec<&RunningSource> = sources.iter().collect();
-    if let Some(gatherer) = collector(block, &sources) {
-        let mut is_gathered = gatherer.is_collected();
-        parts.publishers.replace_collectors([gatherer]);
+    if let Some(collector) = collector(block, &sources) {
+        let mut is_gathered = collector.is_collected();
+        services.publishers.replace_collectors([collector]);
         let gathered = tokio::time::timeout(RETRY_TIMEOUT, is_gathered.wait_for(|is| *is)).await;
         gathered.context(
             "a file is missing or cannot be read, or its names have no address: stopping, because \

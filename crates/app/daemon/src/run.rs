@@ -32,12 +32,12 @@ use tokio::time::MissedTickBehavior;
 use self::digests::ConfigDigests;
 use self::digests::ReloadCounters;
 use self::listeners::ListenerLog;
-use crate::addresses;
 use crate::bindings::BindWatcher;
 use crate::generation::Generation;
 use crate::generation::ListenPlan;
 use crate::load::ConfigOrigin;
 use crate::location::ListenerLocations;
+use crate::location::block_key;
 use crate::options::ServerOptions;
 use crate::port_conflict;
 use crate::priority::LowPriorityThreads;
@@ -78,7 +78,7 @@ struct Supervisor {
     /// The port for server blocks that do not specify one.
     port: Option<u16>,
     /// The services that all generations share.
-    parts: SharedServices,
+    services: SharedServices,
     /// The active generation.
     generation: Generation,
     /// The digests of the active configuration and of the last one that failed.
@@ -166,14 +166,14 @@ impl Supervisor {
         let stacktrace = Arc::new(AtomicBool::new(false));
         hook_panics(metrics.panics().clone(), Arc::clone(&stacktrace));
         let readiness = Readiness::default();
-        let parts = SharedServices::new(&metrics, &readiness, queries.handle())?;
-        let services = AdminServices {
+        let services = SharedServices::new(&metrics, &readiness, queries.handle())?;
+        let admin_services = AdminServices {
             metrics: metrics.clone(),
             readiness: readiness.clone(),
-            routes: crate::admin::routes(&parts, &metrics, &readiness),
-            access_policy: parts.access.policy(&parts.server),
+            routes: crate::admin::routes(&services, &metrics, &readiness),
+            access_policy: services.access.policy(&services.server),
         };
-        let admin = AdminServer::bind(services, &[])?;
+        let admin = AdminServer::bind(admin_services, &[])?;
         let counters = ReloadCounters::register(metrics.registry())?;
         let mut keys = loaded.config.blocks.iter().flat_map(|it| &it.value.keys);
         let mut supervisor = Self {
@@ -185,7 +185,7 @@ impl Supervisor {
             shutdown_timeout: loaded.config.shutdown_timeout,
             origin,
             port: options.port,
-            parts,
+            services,
             generation: Generation::empty(),
             digests: ConfigDigests::default(),
             reload: None,
@@ -256,7 +256,7 @@ impl Supervisor {
     ) -> anyhow::Result<Vec<String>> {
         let mut next = self
             .generation
-            .prepare(config, &mut self.parts, load_timeout)
+            .prepare(config, &mut self.services, load_timeout)
             .await?;
         let ListenPlan {
             routings,
@@ -271,7 +271,7 @@ impl Supervisor {
             .and_then(|()| self.admin.prepare(&endpoints))
             .map_err(|error| locations.admin_error(error))
             .and_then(|admin| {
-                let dns = self.parts.server.prepare(routings);
+                let dns = self.services.server.prepare(routings);
                 Ok((
                     dns.map_err(|error| port_conflict::dns_error(&locations, &error))?,
                     admin,
@@ -280,28 +280,28 @@ impl Supervisor {
         let (dns, mut admin) = match bound {
             Ok(bound) => bound,
             Err(error) => {
-                self.generation.discard(next, &self.parts).await;
+                self.generation.discard(next, &self.services).await;
                 return Err(error);
             }
         };
         self.report_admin_ports(&mut admin, &locations);
-        self.generation.gate_readiness(&next, &self.parts);
-        let neighbors = self.parts.sources.network.neighbors();
-        self.parts.access.replace(config, neighbors);
-        self.parts.server.commit(dns);
+        self.generation.gate_readiness(&next, &self.services);
+        let neighbors = self.services.sources.network.neighbors();
+        self.services.access.replace(config, neighbors);
+        self.services.server.commit(dns);
         self.admin.commit(admin);
         self.readiness.set_monitor(monitor);
-        self.generation.hand_over(next, &self.parts);
+        self.generation.hand_over(next, &self.services);
         self.log.set_debug(debug(config));
         self.stacktrace.store(stacktrace(config), Ordering::Relaxed);
         self.reload = config.reload.as_ref().map(|reload| reload.value);
         self.bindings.follow(config);
-        self.parts.sources.network.set_bound(config);
-        self.listener_log.update(&self.parts.server, &self.admin);
+        self.services.sources.network.set_bound(config);
+        self.listener_log.update(&self.services.server, &self.admin);
         Ok(zones
             .into_iter()
             .map(|(zone, listener)| {
-                let key = addresses::key(listener.scheme.as_str(), &zone, listener.port);
+                let key = block_key(listener.scheme.as_str(), &zone, listener.port);
                 match listener.ip {
                     None => key,
                     Some(ip) => format!("{key} on {ip}"),
@@ -350,7 +350,7 @@ impl Supervisor {
         config: &ValidatedConfig,
     ) -> anyhow::Result<()> {
         let blocks = config.blocks.iter();
-        let sources = blocks.flat_map(|block| self.parts.directives.sources(&block.value));
+        let sources = blocks.flat_map(|block| self.services.directives.sources(&block.value));
         let sockets: Vec<PathBuf> = sources.flat_map(|source| source.sockets()).collect();
         match privilege_drop.apply(&sockets)? {
             PrivilegeDropResult::Dropped if self.was_file => self.check_access().await,
@@ -391,10 +391,10 @@ impl Supervisor {
                         for address in self.admin.retry() {
                             self.problems.clear(problems::ADMIN_PORT_UNAVAILABLE, &address);
                         }
-                        self.listener_log.update(&self.parts.server, &self.admin);
+                        self.listener_log.update(&self.services.server, &self.admin);
                         continue;
                     }
-                    config = self.bindings.wait_for_new_address(&self.parts.server) => {
+                    config = self.bindings.wait_for_new_address(&self.services.server) => {
                         waiting = signals.until_stop(self.rebind(&config)).await;
                         continue;
                     }
@@ -404,7 +404,7 @@ impl Supervisor {
                         inspection.set(tokio::time::sleep(interval));
                         continue;
                     }
-                    () = self.parts.sources.builder.ended() => {
+                    () = self.services.sources.builder.ended() => {
                         // Names would never change again, so exit and let the service manager
                         // restart us.
                         tracing::error!("the record table is no longer kept, ending");
@@ -471,7 +471,7 @@ impl Supervisor {
                 );
                 tokio::time::sleep(lameduck).await;
             }
-            let drained = self.parts.server.shut_down(DRAIN_TIMEOUT).await;
+            let drained = self.services.server.shut_down(DRAIN_TIMEOUT).await;
             if !drained {
                 tracing::warn!("queries in flight were not answered within {DRAIN_TIMEOUT:?}");
             }
@@ -491,9 +491,9 @@ impl Supervisor {
         };
         self.generation.leave().await;
         self.generation.flush_errors();
-        self.parts.stop.cancel();
-        self.parts.tasks.close();
-        drop(tokio::time::timeout(TASK_SHUTDOWN_TIMEOUT, self.parts.tasks.wait()).await);
+        self.services.stop.cancel();
+        self.services.tasks.close();
+        drop(tokio::time::timeout(TASK_SHUTDOWN_TIMEOUT, self.services.tasks.wait()).await);
         code
     }
 }

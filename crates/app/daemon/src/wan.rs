@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use portolan_console::ConfigLayout;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
+use portolan_proto::address_from_rdata;
 use portolan_table::RecordTable;
 use portolan_table::TableSnapshot;
 use portolan_table::writer::BuilderHandle;
@@ -13,9 +15,6 @@ use portolan_target::PublicRecord;
 use portolan_target::RecordSyncState;
 use portolan_wan::WanMonitor;
 use tokio::sync::Notify;
-
-use crate::active_config::ConfigLayout;
-use crate::addresses::from_rdata;
 
 /// Wakes a task when the record table changes.
 #[derive(Default)]
@@ -82,7 +81,7 @@ fn find(
         for set in sets.filter(|set| matches!(set.rtype(), Rtype::A | Rtype::AAAA)) {
             let address = set
                 .rdata()
-                .filter_map(from_rdata)
+                .filter_map(address_from_rdata)
                 .find(|it| public.has(*it));
             records.extend(address.map(|address| PublicRecord {
                 name: name.clone(),

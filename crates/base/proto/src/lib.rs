@@ -28,6 +28,7 @@ mod rrset;
 mod signature;
 mod simple_query;
 
+pub use address::address_from_rdata;
 pub use address::is_documentation;
 pub use address::is_global;
 pub use address::is_global_or_documentation;

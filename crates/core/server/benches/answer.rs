@@ -20,7 +20,6 @@ use portolan_proto::Rdata;
 use portolan_server::BatchResponder;
 use portolan_server::BlockComponents;
 use portolan_server::BlockHooks;
-use portolan_server::Fallthrough;
 use portolan_server::Families;
 use portolan_server::ListenerRouting;
 use portolan_server::LocalLayer;
@@ -125,7 +124,7 @@ fn responder(size: u32) -> BatchResponder {
         layer: LAYER,
         plugin: "hosts",
         zones: vec![Name::root()],
-        fallthrough: Fallthrough::Never,
+        fallthrough: None,
         fallthrough_unsupported: false,
         unknown: UnknownAction::NxDomain,
         is_hosts: false,

@@ -6,6 +6,7 @@ pub(crate) mod ttl_limit;
 
 use std::net::IpAddr;
 
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Name;
 use portolan_proto::Qname;
@@ -32,7 +33,7 @@ pub struct LocalLayer {
     /// The zones whose names are looked up in the layer.
     pub zones: Vec<Name>,
     /// The unknown names that fall through to the next stage.
-    pub fallthrough: Fallthrough,
+    pub fallthrough: Option<Fallthrough>,
     /// Whether queries for a known name also fall through if their type is not A, AAAA or PTR.
     /// HTTPS and SVCB queries do so only in the `hosts` layer.
     pub fallthrough_unsupported: bool,
@@ -49,16 +50,6 @@ pub struct LocalLayer {
     pub negative_ttl: u32,
     /// If set, each client gets only the addresses in its own network among these.
     pub networks: Option<ClientNetworks>,
-}
-
-/// The unknown names that a layer passes on to the next stage.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Fallthrough {
-    /// No name falls through.
-    #[default]
-    Never,
-    /// Names within one of these zones fall through.
-    Within(Vec<Name>),
 }
 
 /// The result of looking up a question in the local layers.
@@ -111,14 +102,9 @@ impl LocalLookup<'_> {
     }
 }
 
-impl Fallthrough {
-    /// Returns whether an unknown `qname` falls through.
-    pub(crate) fn covers(&self, qname: &Qname) -> bool {
-        match self {
-            Self::Never => false,
-            Self::Within(zones) => zones.iter().any(|zone| qname.is_within(zone)),
-        }
-    }
+/// Returns whether a `fallthrough` property, if there is one, passes an unknown `qname` on.
+pub(crate) fn is_covered(fallthrough: Option<&Fallthrough>, qname: &Qname) -> bool {
+    fallthrough.is_some_and(|it| it.zones.iter().any(|zone| qname.is_within(zone)))
 }
 
 impl LocalLayer {
@@ -156,7 +142,7 @@ impl LocalLayer {
 
     /// Returns whether an unknown name falls through to the next stage.
     fn falls_through(&self, qname: &Qname, qtype: Rtype) -> bool {
-        self.fallthrough.covers(qname) || self.is_hosts && qtype == Rtype::PTR
+        is_covered(self.fallthrough.as_ref(), qname) || self.is_hosts && qtype == Rtype::PTR
     }
 
     /// Returns whether a known name without records of type `qtype` falls through to the next
@@ -169,7 +155,7 @@ impl LocalLayer {
             Rtype::HTTPS | Rtype::SVCB => !self.is_hosts,
             _ => false,
         };
-        self.fallthrough_unsupported && !stays && self.fallthrough.covers(qname)
+        self.fallthrough_unsupported && !stays && is_covered(self.fallthrough.as_ref(), qname)
     }
 }
 
@@ -267,7 +253,8 @@ pub(crate) fn unhandled_fallthrough<'a>(
 ) -> Option<(&'a LocalLayer, bool)> {
     let consulted = || layers.iter().filter(|layer| layer.serves(qname, qtype));
     let layer = consulted().find(|layer| {
-        let is_implicit = layer.falls_through(qname, qtype) && !layer.fallthrough.covers(qname);
+        let is_implicit =
+            layer.falls_through(qname, qtype) && !is_covered(layer.fallthrough.as_ref(), qname);
         is_implicit && layer.unknown != UnknownAction::ServFail
     })?;
     let exists = consulted().any(|layer| {

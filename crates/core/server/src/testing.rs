@@ -27,7 +27,6 @@ use prometheus::Registry;
 use crate::BlockComponents;
 use crate::DnsRequest;
 use crate::ErrorLog;
-use crate::Fallthrough;
 use crate::Families;
 use crate::ListenerRouting;
 use crate::LocalLayer;
@@ -116,7 +115,7 @@ pub(crate) fn layer(id: u16) -> LocalLayer {
         layer: LayerId(id),
         plugin: "hosts",
         zones: vec![Name::root()],
-        fallthrough: Fallthrough::Never,
+        fallthrough: None,
         fallthrough_unsupported: false,
         unknown: UnknownAction::NxDomain,
         is_hosts: false,

@@ -6,6 +6,7 @@ pub(crate) mod transfer;
 
 use std::sync::Arc;
 
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_proto::Class;
 use portolan_proto::DecodedReply;
 use portolan_proto::Ede;
@@ -27,7 +28,6 @@ use crate::Chase;
 use crate::ChaseKind;
 use crate::ClientNetworks;
 use crate::DnsRequest;
-use crate::Fallthrough;
 use crate::ResponseFilter;
 use crate::ServedZones;
 use crate::SigningJob;
@@ -35,6 +35,7 @@ use crate::SigningQueue;
 use crate::Stage;
 use crate::StageResult;
 use crate::clock::signature_time;
+use crate::local::is_covered;
 
 /// A stage that answers from a set of zones, which may be updated while it serves them.
 #[derive(Debug)]
@@ -45,7 +46,7 @@ pub struct ZoneStage {
     selector: Option<Arc<dyn ResponseFilter>>,
     zones: ServedZones,
     /// For each zone apex, the nonexistent names that fall through.
-    fallthrough: Vec<(Name, Fallthrough)>,
+    fallthrough: Vec<(Name, Option<Fallthrough>)>,
     /// The resources for online signing, if any zone is signed here.
     signing: Option<ZoneSigning>,
     /// Whether answers come with the NS records of their zone.
@@ -72,7 +73,7 @@ impl ZoneStage {
     pub fn new(
         plugin: &'static str,
         zones: ServedZones,
-        fallthrough: Vec<(Name, Fallthrough)>,
+        fallthrough: Vec<(Name, Option<Fallthrough>)>,
     ) -> Self {
         Self {
             plugin,
@@ -106,7 +107,7 @@ impl ZoneStage {
         let soa = records.find(|record| record.rtype == Rtype::SOA);
         let mut fallthrough = self.fallthrough.iter();
         let found = soa.and_then(|soa| fallthrough.find(|(apex, _)| *apex == soa.owner));
-        found.is_some_and(|(_, fallthrough)| fallthrough.covers(&request.query.qname))
+        found.is_some_and(|(_, fallthrough)| is_covered(fallthrough.as_ref(), &request.query.qname))
     }
 
     /// Sets the filter that selects among the addresses of pools.

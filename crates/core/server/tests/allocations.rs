@@ -27,7 +27,6 @@ use portolan_proto::Rdata;
 use portolan_server::BlockComponents;
 use portolan_server::BlockHooks;
 use portolan_server::ClientLimits;
-use portolan_server::Fallthrough;
 use portolan_server::Families;
 use portolan_server::ListenAddr;
 use portolan_server::ListenerRouting;
@@ -194,7 +193,7 @@ fn routing(families: &Families, resolver: &Resolver, port: u16) -> ListenerRouti
         layer: LAYER,
         plugin: "hosts",
         zones: vec!["test".parse().expect("a name")],
-        fallthrough: Fallthrough::Never,
+        fallthrough: None,
         fallthrough_unsupported: false,
         unknown: UnknownAction::NxDomain,
         is_hosts: false,

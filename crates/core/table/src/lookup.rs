@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use portolan_proto::MAX_NAME;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
+use portolan_proto::address_from_rdata;
 
 use crate::LayerId;
 use crate::NameEntries;
@@ -102,7 +103,7 @@ impl TableSnapshot {
                 for qtype in [Rtype::A, Rtype::AAAA] {
                     match self.lookup(view.id, &name, qtype) {
                         LayerLookup::Answer(set) => {
-                            addresses.extend(set.rdata().filter_map(address))
+                            addresses.extend(set.rdata().filter_map(address_from_rdata))
                         }
                         LayerLookup::Cname(set) => target = set.target(),
                         _ => {}
@@ -182,12 +183,6 @@ impl TableSnapshot {
         }
         nearest
     }
-}
-
-fn address(rdata: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(rdata).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
-        .ok()
 }
 
 /// Returns the lookup result for `qtype`, given one RRset of the owner.

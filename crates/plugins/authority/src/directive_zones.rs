@@ -3,9 +3,8 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use portolan_corefile::fallthrough;
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_proto::Name;
-use portolan_server::Fallthrough;
 use portolan_zone::ZoneMap;
 use tokio::sync::watch;
 
@@ -18,7 +17,7 @@ pub(crate) struct DirectiveZones {
     /// The source of the zones' serials.
     pub(crate) serial_source: SerialSource,
     /// For each apex, the nonexistent names that fall through to the next stage.
-    pub(crate) fallthrough: Vec<(Name, Fallthrough)>,
+    pub(crate) fallthrough: Vec<(Name, Option<Fallthrough>)>,
     /// Keeps the task that loads the zones alive.
     pub(crate) _origin: Arc<dyn Any + Send + Sync>,
 }
@@ -39,11 +38,9 @@ pub(crate) enum SerialSource {
 /// Pairs each zone of a directive with the directive's `fallthrough` property.
 pub(crate) fn fallthrough_by_zone(
     zones: &[Name],
-    property: Option<&fallthrough::Fallthrough>,
-) -> Vec<(Name, Fallthrough)> {
-    let names = property.map_or(Fallthrough::Never, |it| {
-        Fallthrough::Within(it.zones.clone())
-    });
+    property: Option<&Fallthrough>,
+) -> Vec<(Name, Option<Fallthrough>)> {
+    let names = property.cloned();
     zones
         .iter()
         .map(|zone| (zone.clone(), names.clone()))

@@ -87,7 +87,7 @@ pub struct ZoneDirectives<'a> {
     pub transfer: &'a [Located<Transfer>],
     /// The `dnssec` directive.
     pub dnssec: Option<&'a Located<Dnssec>>,
-    /// Whether the block has a source whose names come and go at run time.
+    /// Whether the block has a source whose names are added and removed at run time.
     pub has_dynamic_names: bool,
     /// The keys of the block.
     pub keys: &'a [Located<ServerBlockKey>],
@@ -187,10 +187,7 @@ impl ZoneServices {
             zone::for_block(block.zone)?,
             k8s_gateway::for_block(&block.k8s_gateway, &local.gateways, tasks, stop)?,
         ];
-        let directive_zones = directive_zones
-            .into_iter()
-            .flatten()
-            .collect::<Vec<DirectiveZones>>();
+        let directive_zones: Vec<_> = directive_zones.into_iter().flatten().collect();
         // `k8s_gateway .` has no zone.
         let has_zone = |it: &&DirectiveZones| {
             it.plugin != portolan_kubernetes::PLUGIN || it.zones.borrow().iter().next().is_some()
@@ -200,9 +197,7 @@ impl ZoneServices {
         };
         let plugin = first.plugin;
         let has_file_or_secondary = matches!(plugin, "file" | "auto" | "secondary");
-        let fallthrough = directive_zones
-            .iter()
-            .flat_map(|directive_zones| directive_zones.fallthrough.clone());
+        let fallthrough = directive_zones.iter().flat_map(|it| it.fallthrough.clone());
         let fallthrough = fallthrough.collect();
         let served = ServedZones::default();
         let active = ActiveZones {
@@ -242,12 +237,8 @@ impl ZoneServices {
                     has_dynamic_names: block.has_dynamic_names,
                 };
                 let signing = self.signing.start(dnssec, &context, &served, tasks, stop);
-                let signing = signing.await?;
-                (
-                    Some(signing.signers),
-                    Some(signing.stage),
-                    signing.transferred,
-                )
+                let it = signing.await?;
+                (Some(it.signers), Some(it.stage), it.transferred)
             }
             None => (None, None, served.clone()),
         };

@@ -236,7 +236,9 @@ mod tests {
         let (action, _) = acl.decide(&request);
         let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));
         assert!(!counted);
-        acl.check(&request);
+        let passes = matches!(acl.check(&request), FilterVerdict::Pass);
+        assert!(acl.controls_access());
+        assert_eq!(acl.permits(&request), passes);
         let counted = registry.gather().iter().any(|f| f.name().contains("_acl_"));
         assert!(counted);
         action

@@ -2,7 +2,7 @@
 //!
 //! A [hosts file](hosts) or a [Traefik file](traefik) becomes rows of the record table: a task
 //! loads the files of one directive, monitors them, and sends the changes as
-//! [`ChangeBatch`](portolan_table::Batch)es. The task knows nothing about lookups or
+//! [`ChangeBatch`](portolan_table::ChangeBatch)es. The task knows nothing about lookups or
 //! clients. A [zone file](zones) becomes a zone instead, from which queries are answered directly.
 //!
 //! The code that the formats share is split into decisions and I/O:

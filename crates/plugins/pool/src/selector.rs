@@ -16,6 +16,7 @@ use portolan_proto::Rdata;
 use portolan_proto::ReplyRecord;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
+use portolan_proto::address_from_rdata;
 use portolan_server::DnsRequest;
 use portolan_server::ResponseFilter;
 use portolan_target::PoolDefinition;
@@ -133,7 +134,9 @@ impl ResponseFilter for PoolSelector {
 /// never reduced.
 fn select_addresses(pool: &PoolDefinition, reply: &mut DecodedReply, qtype: Rtype, random: u32) {
     let answers = || reply.records.iter().filter(|it| is_answer(it, qtype));
-    let addresses: Vec<IpAddr> = answers().filter_map(|it| address(&it.rdata)).collect();
+    let addresses: Vec<IpAddr> = answers()
+        .filter_map(|it| address_from_rdata(&it.rdata))
+        .collect();
     let is_signed = reply
         .records
         .iter()
@@ -152,13 +155,6 @@ fn select_addresses(pool: &PoolDefinition, reply: &mut DecodedReply, qtype: Rtyp
             .inspect(|address| Rdata::from(*address).write_to(&mut record.rdata))
             .is_some()
     });
-}
-
-/// Returns the address in the data of an A or AAAA record.
-fn address(rdata: &[u8]) -> Option<IpAddr> {
-    let v4 = <[u8; 4]>::try_from(rdata).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(rdata).map(IpAddr::from))
-        .ok()
 }
 
 /// Returns whether a record is in the answer section and has type `rtype`.

@@ -6,20 +6,6 @@
 
 use std::sync::Arc;
 
-use crate::build::build;
-use crate::convert::table;
-use crate::convert::table::RepeatPolicy;
-use crate::convert::toml;
-use crate::convert::toml::TomlEntry;
-use crate::convert::toml::TomlServer;
-use crate::directive::ServerBlock;
-use crate::directive::bind::Bind;
-use crate::directive::bind::BindTarget;
-use crate::directive::form_of;
-use crate::directive::root;
-use crate::directive::view;
-use crate::lint;
-use crate::load::LoadOptions;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::form::DirectiveForm;
@@ -28,6 +14,21 @@ use portolan_corefile::key::DEFAULT_PORT;
 use portolan_corefile::position::Located;
 use portolan_corefile::token::RawBlock;
 use portolan_corefile::token::RawDirective;
+use portolan_server::bind::Bind;
+use portolan_server::bind::BindTarget;
+use portolan_server::view;
+
+use crate::build::build;
+use crate::convert::table;
+use crate::convert::table::RepeatPolicy;
+use crate::convert::toml;
+use crate::convert::toml::TomlEntry;
+use crate::convert::toml::TomlServer;
+use crate::directive::ServerBlock;
+use crate::directive::form_of;
+use crate::directive::root;
+use crate::lint;
+use crate::load::LoadOptions;
 
 /// All occurrences of one directive in a server block.
 pub(super) struct DirectiveGroup<'a> {

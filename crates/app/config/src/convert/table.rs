@@ -1,10 +1,6 @@
 //! Converts a Corefile directive to a TOML table. This is the inverse of `toml::directive`, and
 //! uses the same forms.
 
-use crate::directive::cache;
-use crate::directive::hosts;
-use crate::directive::view;
-use crate::toml::property_keys;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::env::expand_all;
 use portolan_corefile::environment::Env;
@@ -18,6 +14,11 @@ use portolan_corefile::form::TomlValueKind as Kind;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::token::RawProperty as Line;
 use portolan_corefile::token::Token;
+use portolan_files::hosts::directive as hosts;
+use portolan_forward::cache_setup as cache;
+use portolan_server::view;
+
+use crate::toml::property_keys;
 
 /// A TOML table as an ordered list of keys and values.
 pub(super) type TomlTable = Vec<(String, TomlValue)>;

@@ -4,10 +4,6 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-
-use crate::directive::forward::AllowFrom;
-use crate::directive::forward::property::read_allow_from;
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::form::ArgumentForm;
@@ -20,6 +16,9 @@ use portolan_corefile::secret_file::read_file;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_address;
 use portolan_corefile::words::ArgumentCursor;
+use portolan_forward::AllowFrom;
+use portolan_forward::forward_setup::read_allow_from;
+use portolan_proto::Name;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("console [ADDRESS|off]")
     .shaped(TomlShape::Process)

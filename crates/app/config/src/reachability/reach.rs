@@ -19,6 +19,7 @@ use portolan_corefile::position::Located;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::zone::ancestors;
 use portolan_corefile::zone::list;
+use portolan_forward::ForwardConfig;
 use portolan_proto::Class;
 use portolan_proto::Name;
 
@@ -27,7 +28,6 @@ use super::has_traefik;
 use super::reached;
 use crate::directive::DirectiveOccurrence;
 use crate::directive::ServerBlock;
-use crate::directive::forward::ForwardStanza;
 
 /// The number of zones and directives above which a block is too large for sampling.
 const MAX_SAMPLED: usize = 500;
@@ -197,11 +197,11 @@ impl<'a> ReachabilityModel<'a> {
     /// Determines whether queries can reach a `forward`, given the `earlier` ones.
     pub(super) fn check_forward(
         &self,
-        forward: &Located<ForwardStanza>,
-        earlier: &[Located<ForwardStanza>],
+        forward: &Located<ForwardConfig>,
+        earlier: &[Located<ForwardConfig>],
     ) -> StageInfo {
         let keeps =
-            |other: &ForwardStanza, name: &Name| other.covers(name) && !may_try_next_forward(other);
+            |other: &ForwardConfig, name: &Name| other.covers(name) && !may_try_next_forward(other);
         let left = |name: &Name| forward.covers(name) && !earlier.iter().any(|it| keeps(it, name));
         let note = match forward.from.is_root() {
             true => "forwards queries for all names".to_owned(),
@@ -466,7 +466,7 @@ fn rewrite_target(action: &RewriteAction) -> Option<Name> {
     Some(zone.parse().unwrap_or_else(|_| Name::root()))
 }
 
-fn may_try_next_forward(forward: &ForwardStanza) -> bool {
+fn may_try_next_forward(forward: &ForwardConfig) -> bool {
     !forward.next.is_empty() || forward.next_on_nodata
 }
 

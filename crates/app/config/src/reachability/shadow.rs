@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use portolan_proto::Name;
-
-use crate::directive::ServerBlock;
-use crate::directive::bind::BindTarget;
 use portolan_corefile::key::Scheme;
 use portolan_corefile::position::Located;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::zone::ancestors;
+use portolan_proto::Name;
+use portolan_server::bind::BindTarget;
+
+use crate::directive::ServerBlock;
 
 /// Records in each block which of the zones that it mentions go to another block.
 pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use crate::directive::ServerBlock;
-use crate::directive::tls::ClientAuth;
-use crate::directive::tls::USAGE;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::diagnostic::IgnoredExtent;
 use portolan_corefile::key::Scheme;
 use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
+use portolan_server::tls::ClientAuth;
+use portolan_server::tls::USAGE;
+
+use crate::directive::ServerBlock;
 
 /// Checks that every encrypted listener has a certificate, and that every `tls`, `https` and `quic`
 /// directive has a listener.

@@ -1,8 +1,8 @@
 //! Tests of the `console` directive: its listen address and access control.
 
-use portolan_config::AllowFrom;
 use portolan_config::ConsoleEndpoint;
 use portolan_config::ConsoleSettings;
+use portolan_forward::AllowFrom;
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;

@@ -1,9 +1,9 @@
 //! Tests of server block keys: zones, ports, schemes and conflicts between blocks.
 
-use portolan_config::BindTarget;
 use portolan_config::LoadOptions;
 use portolan_config::Scheme;
 use portolan_config::load_corefile;
+use portolan_server::bind::BindTarget;
 
 use crate::support::assert_refused;
 use crate::support::assert_warned;

@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use portolan_config::LoadedConfig;
-use portolan_config::Publish;
+use portolan_publish::Publish;
 use portolan_publish::ownership::AdoptionRule;
 use portolan_publish::ownership::ForeignPublisher;
 use portolan_publish::ownership::OwnershipAffixes;

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use portolan_config::TransferClients;
-use portolan_config::TsigRequirement;
+use portolan_authority::transfer::TransferClients;
 use portolan_proto::Opcode;
 use portolan_proto::Rtype;
+use portolan_server::tsig::TsigRequirement;
 
 use crate::support::assert_refused;
 use crate::support::block;

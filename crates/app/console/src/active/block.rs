@@ -8,7 +8,6 @@ use portolan_authority::active_zones::ActiveZones;
 use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
-use portolan_config::TsigRequirement;
 use portolan_forward::Resolver;
 use portolan_problems::Problem;
 use portolan_proto::Name;
@@ -16,6 +15,7 @@ use portolan_proto::Opcode;
 use portolan_proto::Rtype;
 use portolan_server::LocalLayer;
 use portolan_server::RuntimeBlock;
+use portolan_server::tsig::TsigRequirement;
 use portolan_table::LayerId;
 
 use super::problems;

@@ -2,6 +2,7 @@
 
 use std::future::ready;
 
+use portolan_cluster::ActiveClusters;
 use portolan_cluster::MemberStatus;
 use portolan_telemetry::admin::AdminResponse;
 use portolan_telemetry::admin::AdminRoute;
@@ -9,8 +10,6 @@ use portolan_telemetry::admin::EndpointKind;
 use portolan_telemetry::admin::RouteAccess;
 use portolan_telemetry::admin::RouteHandler;
 use portolan_telemetry::admin::RouteMethod;
-
-use crate::clusters::ActiveClusters;
 
 /// Returns the admin route that lists the members of `clusters`.
 pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {

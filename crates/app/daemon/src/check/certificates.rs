@@ -9,9 +9,9 @@ use portolan_certificates::CertificateStore;
 use portolan_certificates::CertificateWarning;
 use portolan_certificates::ServerCertificate;
 use portolan_client::system_authorities;
-use portolan_config::DdrPolicy;
-use portolan_config::DdrSettings;
-use portolan_config::Tls;
+use portolan_server::tls::DdrPolicy;
+use portolan_server::tls::DdrSettings;
+use portolan_server::tls::Tls;
 
 use crate::tls;
 

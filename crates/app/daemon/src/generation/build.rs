@@ -9,6 +9,7 @@ use portolan_config as config;
 use portolan_config::Scheme;
 use portolan_config::ServerBlock;
 use portolan_config::ValidatedConfig;
+use portolan_console::ActiveBlock;
 use portolan_corefile::location::ConfigLocation;
 use portolan_forward::PreviousStanzas;
 use portolan_forward::Resolver;
@@ -18,6 +19,7 @@ use portolan_server::BlockHooks;
 use portolan_server::ListenAddr;
 use portolan_server::ListenerRouting;
 use portolan_server::RuntimeBlock;
+use portolan_server::bind::listeners_among;
 use portolan_telemetry::admin::AdminEndpoint;
 use portolan_telemetry::admin::EndpointKind;
 use portolan_telemetry::errors::ErrorReporter;
@@ -29,8 +31,6 @@ use super::local::BlockSources;
 use super::next::PendingGeneration;
 use super::next::RetainedState;
 use super::upstreams;
-use crate::active_config::ActiveBlock;
-use crate::addresses;
 use crate::clusters;
 use crate::hooks;
 use crate::hooks::ErrorHook;
@@ -40,7 +40,6 @@ use crate::pipeline::BlockPipeline;
 use crate::pipeline::ZoneContext;
 use crate::publish;
 use crate::services::SharedServices;
-use crate::translate;
 
 /// The builder of a new generation.
 pub(super) struct GenerationBuilder<'a> {
@@ -49,7 +48,7 @@ pub(super) struct GenerationBuilder<'a> {
     /// The generation under construction.
     next: &'a mut PendingGeneration,
     /// The services that all generations share.
-    parts: &'a mut SharedServices,
+    services: &'a mut SharedServices,
     /// The TSIG keys.
     keys: Arc<TsigKeyring>,
     /// The socket options and settings of each listener.
@@ -65,13 +64,13 @@ impl<'a> GenerationBuilder<'a> {
     pub(super) fn new(
         before: &'a RetainedState,
         next: &'a mut PendingGeneration,
-        parts: &'a mut SharedServices,
+        services: &'a mut SharedServices,
     ) -> Self {
         Self {
-            predecessors: upstreams::predecessors(parts),
+            predecessors: upstreams::predecessors(services),
             before,
             next,
-            parts,
+            services,
             keys: Arc::default(),
             listeners: ListenerSetup::default(),
             routes: BTreeMap::new(),
@@ -82,7 +81,7 @@ impl<'a> GenerationBuilder<'a> {
     /// Builds the whole configuration, block by block.
     pub(super) async fn build(mut self, config: &ValidatedConfig) -> anyhow::Result<()> {
         self.keys = pipeline::keys(config);
-        self.listeners = ListenerSetup::new(config, self.parts)?;
+        self.listeners = ListenerSetup::new(config, self.services)?;
         for block in &config.blocks {
             self.add_block(&block.value).await?;
         }
@@ -102,7 +101,8 @@ impl<'a> GenerationBuilder<'a> {
         for (listener, zones) in self.routes {
             let label = listener.label();
             let counted = self.exported.contains(&listener);
-            let unrouted = counted.then(|| self.parts.server_families.block(&label, "dropped", ""));
+            let unrouted =
+                counted.then(|| self.services.server_families.block(&label, "dropped", ""));
             // Several blocks may serve the same zone in different views.
             let mut seen = BTreeSet::new();
             let served = zones.iter().filter(|(zone, _)| seen.insert(zone));
@@ -120,9 +120,9 @@ impl<'a> GenerationBuilder<'a> {
     async fn add_block(&mut self, block: &ServerBlock) -> anyhow::Result<()> {
         let zones: Vec<Name> = block.zones().cloned().collect();
         let (before, clusters) = (self.before, &mut self.next.retained.clusters);
-        let families = &self.parts.cluster_families;
+        let families = &self.services.cluster_families;
         clusters::add_member(block, &before.clusters, clusters, families).await?;
-        let local = BlockSources::build(block, before, self.next, self.parts).await?;
+        let local = BlockSources::build(block, before, self.next, self.services).await?;
         let sources = local.running(&before.sources, &self.next.retained.sources);
         let gateways = sources.iter().filter_map(|it| it.kubernetes().cloned());
         let gateways = gateways.filter(|it| !it.config().publish_only).collect();
@@ -132,9 +132,9 @@ impl<'a> GenerationBuilder<'a> {
         let publishers = publish::plan(block, &sources);
         self.next.publishers.extend(publishers);
         let resolver = self.resolver(block).await?;
-        let counters = &self.parts.directive_counters;
+        let counters = &self.services.directive_counters;
         let zone_context = ZoneContext {
-            zones: &self.parts.zones,
+            zones: &self.services.zones,
             keys: Arc::clone(&self.keys),
             pools: pools.map(|it| it.resolved()).unwrap_or_default(),
             activated: &self.next.activated,
@@ -148,33 +148,31 @@ impl<'a> GenerationBuilder<'a> {
             startup: local.startup.clone(),
             versions: member.map(|member| member.versions()),
         };
-        let (tasks, stop) = (&self.parts.tasks, &self.next.stop);
+        let (tasks, stop) = (&self.services.tasks, &self.next.stop);
         let pipeline =
             BlockPipeline::new(block, counters, &zone_context, names, tasks, stop).await?;
         let errors = block
             .errors
             .as_ref()
             .map(|errors| self.error_reporter(&errors.value));
-        let log = QueryLogs::open(block, &mut self.parts.dnstap)?.map(Arc::new);
+        let log = QueryLogs::open(block, &mut self.services.dnstap)?.map(Arc::new);
         self.add_endpoints(block);
         let mut built_blocks = Vec::new();
         for ((scheme, port), (key, names)) in by_port(block) {
             let interfaces = &self.listeners.interfaces;
-            for (listener, bind) in
-                addresses::listeners_among(&block.bind, scheme, port, interfaces)?
-            {
+            for (listener, bind) in listeners_among(&block.bind, scheme, port, interfaces)? {
                 self.next
                     .plan
                     .locations
                     .add_listener(listener, bind.unwrap_or_else(|| key.clone()));
-                let zone = translate::longest_zone(&zones);
+                let zone = longest_zone(&zones);
                 let (label, zone) = (listener.label(), zone.to_string());
                 let view = block.view_name();
                 let families = if block.prometheus.is_some() {
                     self.exported.insert(listener);
-                    &self.parts.server_families
+                    &self.services.server_families
                 } else {
-                    &self.parts.unexported_families
+                    &self.services.unexported_families
                 };
                 let metrics = Some(families.block(&label, &zone, view));
                 for name in block.handlers() {
@@ -204,7 +202,7 @@ impl<'a> GenerationBuilder<'a> {
                             .map(|errors| Arc::new(ErrorHook(errors)) as Arc<_>),
                         metrics,
                         lookups: local.lookups.clone(),
-                        refused_clients: Arc::clone(&self.parts.refused_clients),
+                        refused_clients: Arc::clone(&self.services.refused_clients),
                     },
                 }));
                 built_blocks.push(Arc::clone(&built));
@@ -226,7 +224,15 @@ impl<'a> GenerationBuilder<'a> {
     async fn resolver(&mut self, block: &ServerBlock) -> anyhow::Result<Option<Resolver>> {
         let (before, next) = (&self.before.caches, &mut self.next.retained.caches);
         let previous = Arc::clone(&self.predecessors);
-        upstreams::resolver(block, previous, before, next, self.parts, &self.next.stop).await
+        upstreams::resolver(
+            block,
+            previous,
+            before,
+            next,
+            self.services,
+            &self.next.stop,
+        )
+        .await
     }
 
     /// Adds the admin endpoints of a block.
@@ -333,7 +339,7 @@ impl<'a> GenerationBuilder<'a> {
     fn error_reporter(&mut self, directive: &config::ErrorLog) -> Arc<ErrorReporter> {
         let reporter = Arc::new(hooks::reporter(directive));
         let (running, stop) = (Arc::clone(&reporter), self.next.stop.clone());
-        self.parts
+        self.services
             .tasks
             .spawn(async move { running.run(stop).await });
         self.next.reporters.push(Arc::clone(&reporter));
@@ -351,4 +357,13 @@ fn by_port(block: &ServerBlock) -> BTreeMap<(Scheme, u16), (ConfigLocation, Vec<
         names.extend(key.value.zones.iter().cloned());
     }
     ports
+}
+
+/// Returns the zone with the most labels, which is the `zone` label of a block's metrics.
+fn longest_zone(zones: &[Name]) -> Name {
+    zones
+        .iter()
+        .max_by_key(|zone| zone.label_count())
+        .cloned()
+        .unwrap_or_else(Name::root)
 }

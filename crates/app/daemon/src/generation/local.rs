@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use portolan_config::ServerBlock;
+use portolan_corefile::location::ConfigLocation;
 use portolan_server::LocalLayer;
 use portolan_server::LookupLog;
 use portolan_server::StartupProgress;
@@ -16,7 +17,6 @@ use crate::services::SharedServices;
 use crate::source::RunningSource;
 use crate::source::SourceConfig;
 use crate::startup::AwaitedSources;
-use portolan_corefile::location::ConfigLocation;
 
 /// The name sources of a server block and their table layers.
 pub(super) struct BlockSources {
@@ -37,16 +37,16 @@ impl BlockSources {
         block: &ServerBlock,
         before: &RetainedState,
         next: &mut PendingGeneration,
-        parts: &mut SharedServices,
+        services: &mut SharedServices,
     ) -> anyhow::Result<Self> {
-        let sources = parts.directives.sources(block);
+        let sources = services.directives.sources(block);
         let mut awaited = AwaitedSources::default();
         let (mut layers, mut derived, mut all) = (Vec::new(), Vec::new(), Vec::new());
         for config in &sources {
-            let layer = source_layer(&**config, &mut awaited, before, next, parts).await;
+            let layer = source_layer(&**config, &mut awaited, before, next, services).await;
             let location = || ConfigLocation::at(config.plugin(), config.position()).to_string();
             let layer = layer.with_context(location)?;
-            let network = &parts.sources.network;
+            let network = &services.sources.network;
             all.push(layer);
             if config.answers() {
                 layers.push(config.local_layer(layer, network));
@@ -57,7 +57,7 @@ impl BlockSources {
         Ok(Self {
             layers,
             sources: all,
-            startup: awaited.track(&parts.tasks, &parts.stop),
+            startup: awaited.track(&services.tasks, &services.stop),
             lookups: sources.iter().find_map(|source| source.lookups()),
         })
     }
@@ -80,7 +80,7 @@ async fn source_layer(
     awaited: &mut AwaitedSources,
     before: &RetainedState,
     next: &mut PendingGeneration,
-    parts: &mut SharedServices,
+    services: &mut SharedServices,
 ) -> anyhow::Result<LayerId> {
     let identity = config.identity();
     let running = [&before.sources, &next.retained.sources];
@@ -91,9 +91,9 @@ async fn source_layer(
         }
         None => {
             let is_free = |layer| running.iter().all(|it| it.with_layer(layer).is_none());
-            let layer = parts.layers.allocate(is_free);
+            let layer = services.layers.allocate(is_free);
             let clusters = &next.retained.clusters;
-            let source = RunningSource::start(config, layer, clusters, &parts.sources).await?;
+            let source = RunningSource::start(config, layer, clusters, &services.sources).await?;
             awaited.source(&source);
             next.retained.sources.push(source);
             layer

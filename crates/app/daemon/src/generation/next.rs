@@ -6,7 +6,9 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_console::ActiveBlock;
 use portolan_proto::Name;
+use portolan_publish::PlannedPublisher;
 use portolan_server::ListenAddr;
 use portolan_server::ListenerRouting;
 use portolan_target::WanSettings;
@@ -17,10 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::source_set::SourceSet;
 use super::upstreams::RetainedCaches;
-use crate::active_config::ActiveBlock;
 use crate::clusters::RunningMember;
 use crate::location::ListenerLocations;
-use crate::publish::PlannedPublisher;
 use crate::source::SourceIdentity;
 
 /// The state of a generation that the next one may reuse.

@@ -51,8 +51,8 @@ impl RetainedCaches {
 }
 
 /// Returns the `forward` stanzas of the active configuration.
-pub(super) fn predecessors(parts: &SharedServices) -> Arc<forward::PreviousStanzas> {
-    let layout = parts.active_config.load();
+pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousStanzas> {
+    let layout = services.active_config.load();
     let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
     Arc::new(resolvers.flat_map(|it| it.stanzas()).cloned().collect())
 }
@@ -65,7 +65,7 @@ pub(super) async fn resolver(
     previous: Arc<forward::PreviousStanzas>,
     before: &RetainedCaches,
     next: &mut RetainedCaches,
-    parts: &SharedServices,
+    services: &SharedServices,
     stop: &CancellationToken,
 ) -> anyhow::Result<Option<forward::Resolver>> {
     if block.forward.is_empty() {
@@ -74,28 +74,28 @@ pub(super) async fn resolver(
     let zones: Arc<[Name]> = block.zones().cloned().collect();
     let context = {
         // The background tasks of the forwarder must run on the query runtime.
-        let _queries = parts.queries.enter();
+        let _queries = services.queries.enter();
         forward::ForwardContext::new(
-            parts.tasks.clone(),
+            services.tasks.clone(),
             stop.clone(),
-            parts.forward_families.clone(),
+            services.forward_families.clone(),
         )
-        .with_max_in_flight(parts.pending)
-        .with_socket_budget(parts.socket_budget.clone())
-        .with_neighbors(parts.sources.network.neighbors())
+        .with_max_in_flight(services.pending)
+        .with_socket_budget(services.socket_budget.clone())
+        .with_neighbors(services.sources.network.neighbors())
     };
     let mut stanzas = Vec::new();
     for directive in &block.forward {
         let location = ConfigLocation::directive("forward", directive);
         let config = directive.value.clone();
         let (zones, forward_context) = (Arc::clone(&zones), context.clone());
-        let building = parts.queries.spawn(async move {
+        let building = services.queries.spawn(async move {
             forward::ForwardStanza::prepare(zones, config, &forward_context).await
         });
         stanzas.push(building.await?.with_context(|| location.to_string())?);
     }
     let starting = async move { forward::UnstartedStanza::start(stanzas, &previous).await };
-    let stanzas = parts.queries.spawn(starting).await?;
+    let stanzas = services.queries.spawn(starting).await?;
     let cache = block.cache.as_ref().map(|directive| {
         let forwards = block.forward.iter();
         let key = CacheIdentity {

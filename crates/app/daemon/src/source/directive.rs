@@ -7,6 +7,7 @@ use std::sync::Arc;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
 use portolan_console::SourceInspector;
+use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
 use portolan_server::LookupLog;
 use portolan_table::DesiredState;
@@ -16,7 +17,6 @@ use tokio::sync::watch;
 
 use super::context::SourceContext;
 use super::identity::SourceIdentity;
-use super::publish_input::PublishInput;
 use crate::network::NetworkMonitor;
 
 /// A directive that provides at most one name source per server block.

@@ -11,11 +11,13 @@ use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
 use portolan_console::SourceInspector;
+use portolan_console::derived;
 use portolan_docker as docker;
 use portolan_docker::AddressReporter;
 use portolan_docker::AddressRequester;
 use portolan_docker::directive::DockerSettings;
 use portolan_proto::Name;
+use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
 use portolan_table::DesiredState;
 use portolan_table::LayerId;
@@ -32,9 +34,7 @@ use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::layers::derived;
 use super::lookup;
-use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::clusters;
 use crate::network::NetworkMonitor;
@@ -123,7 +123,7 @@ impl SourceConfig for DockerSourceConfig {
             layer,
             plugin: PLUGIN,
             zones: vec![Name::root()],
-            fallthrough: lookup::fallthrough(directive.fallthrough.as_ref()),
+            fallthrough: directive.fallthrough.clone(),
             fallthrough_unsupported: directive.fallthrough_unsupported,
             unknown: directive.unknown_action,
             is_hosts: false,

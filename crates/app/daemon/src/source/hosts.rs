@@ -7,6 +7,7 @@ use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
 use portolan_console::SourceInspector;
 use portolan_files as files;
+use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
 use portolan_table::LayerId;
 use portolan_table::WildcardDepth;
@@ -19,7 +20,6 @@ use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
 use super::lookup;
-use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
@@ -73,7 +73,7 @@ impl SourceConfig for HostsSourceConfig {
             layer,
             plugin: self.plugin(),
             zones: directive.zones.clone(),
-            fallthrough: lookup::fallthrough(directive.fallthrough.as_ref()),
+            fallthrough: directive.fallthrough.clone(),
             fallthrough_unsupported: directive.fallthrough_unsupported,
             unknown: directive.unknown_action,
             is_hosts: true,

@@ -12,6 +12,7 @@ use portolan_kubernetes::K8sGateway;
 use portolan_kubernetes::KubernetesClients;
 use portolan_kubernetes::KubernetesSink;
 use portolan_kubernetes::PLUGIN;
+use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
 use portolan_table::LayerId;
 use portolan_table::WildcardDepth;
@@ -24,8 +25,6 @@ use super::directive::SourceDirective;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::lookup;
-use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
@@ -86,7 +85,7 @@ impl SourceConfig for GatewaySourceConfig {
             layer,
             plugin: PLUGIN,
             zones: self.directive.zones.clone(),
-            fallthrough: lookup::fallthrough(self.directive.fallthrough.as_ref()),
+            fallthrough: self.directive.fallthrough.clone(),
             fallthrough_unsupported: false,
             unknown: UnknownAction::NxDomain,
             is_hosts: false,

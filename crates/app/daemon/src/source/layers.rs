@@ -1,6 +1,6 @@
 //! Allocates the layer IDs of the record table.
 
-pub(crate) use portolan_console::derived;
+use portolan_console::derived;
 use portolan_table::LayerId;
 
 /// A round-robin allocator of layer IDs.
@@ -11,7 +11,7 @@ pub(crate) struct LayerAllocator {
 }
 
 impl LayerAllocator {
-    /// Returns the next free ID. Each source uses two; see [`derived`]. IDs are allocated
+    /// Returns the next free ID. Each source uses two; see `derived`. IDs are allocated
     /// round-robin so that a released one is not reused soon: a change from its last source may
     /// still be in flight.
     pub(crate) fn allocate(&mut self, is_free: impl Fn(LayerId) -> bool) -> LayerId {

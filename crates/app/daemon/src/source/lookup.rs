@@ -2,7 +2,6 @@
 
 use ipnet::IpNet;
 use portolan_server::ClientNetworks;
-use portolan_server::Fallthrough;
 use portolan_server::HostNetworks;
 
 /// Translates `localise_queries`: the listed networks, or the host's if the list is empty. Returns
@@ -12,12 +11,4 @@ pub(super) fn networks(from: Option<&Vec<IpNet>>, host: HostNetworks) -> Option<
         [] => ClientNetworks::Detected(host),
         written => ClientNetworks::Configured(written.to_vec()),
     })
-}
-
-/// Translates an optional `fallthrough` property.
-pub(super) fn fallthrough(from: Option<&portolan_config::Fallthrough>) -> Fallthrough {
-    match from {
-        None => Fallthrough::Never,
-        Some(from) => Fallthrough::Within(from.zones.clone()),
-    }
 }

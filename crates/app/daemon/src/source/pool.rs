@@ -5,10 +5,11 @@ use std::sync::Arc;
 use portolan_config::ServerBlock;
 use portolan_config::SourcePosition;
 use portolan_console::SourceInspector;
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
 use portolan_pool::PoolSink;
 use portolan_proto::Name;
-use portolan_server::Fallthrough;
+use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
 use portolan_table::LayerId;
 use portolan_table::WildcardDepth;
@@ -22,7 +23,6 @@ use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
@@ -77,8 +77,10 @@ impl SourceConfig for PoolSourceConfig {
             plugin: self.plugin(),
             zones: self.zones.clone(),
             fallthrough: match self.is_last {
-                true => Fallthrough::Never,
-                false => Fallthrough::Within(vec![Name::root()]),
+                true => None,
+                false => Some(Fallthrough {
+                    zones: vec![Name::root()],
+                }),
             },
             fallthrough_unsupported: false,
             unknown: UnknownAction::NxDomain,

@@ -1,7 +1,7 @@
 //! The data that sources provide to publishers with `names all` or `publish_only`.
 
 use portolan_config::ServerBlock;
-pub(crate) use portolan_publish::PublishInput;
+use portolan_publish::PublishInput;
 
 /// Returns the publishers for which a block's names are collected: those with `names all`, or all
 /// of them if the block has `publish_only`. They are part of the sources' identity, so that no

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_console::SourceInfo;
+use portolan_console::derived;
 use portolan_kubernetes::KubernetesHandle;
+use portolan_publish::PublishInput;
 use portolan_table::DesiredState;
 use portolan_table::LayerId;
 use portolan_table::PublisherElection;
@@ -19,8 +21,6 @@ use super::directive::LoadProgress;
 use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::identity::SourceIdentity;
-use super::layers::derived;
-use super::publish_input::PublishInput;
 use crate::clusters::RunningMember;
 
 /// A running name source and its layer.

@@ -16,6 +16,7 @@ use portolan_files::traefik::TraefikTask;
 use portolan_files::traefik::process_variables;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
+use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
 use portolan_server::LookupLog;
 use portolan_table::LayerId;
@@ -28,8 +29,6 @@ use super::directive::SourceConfig;
 use super::directive::SourceHandles;
 use super::directive::StartFuture;
 use super::identity::SourceIdentity;
-use super::lookup;
-use super::publish_input::PublishInput;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
@@ -94,7 +93,7 @@ impl SourceConfig for TraefikSourceConfig {
             layer,
             plugin: PLUGIN,
             zones: vec![Name::root()],
-            fallthrough: lookup::fallthrough(self.directive.fallthrough.as_ref()),
+            fallthrough: self.directive.fallthrough.clone(),
             fallthrough_unsupported: false,
             unknown: UnknownAction::Drop,
             is_hosts: false,

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::LazyLock;
 
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Class;
 use portolan_proto::Message;
@@ -18,7 +19,6 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::BlockHooks;
-use crate::Fallthrough;
 use crate::Families;
 use crate::Transport;
 use crate::local::rotation::RotationCounters;
@@ -188,7 +188,9 @@ impl PathFixture {
         let zones = zones.map(|(zone, unknown)| {
             let first = LocalLayer {
                 zones: vec![name(zone)],
-                fallthrough: Fallthrough::Within(vec![name("second.test"), name("wild.test")]),
+                fallthrough: Some(Fallthrough {
+                    zones: vec![name("second.test"), name("wild.test")],
+                }),
                 fallthrough_unsupported: true,
                 unknown,
                 ..layer(0)

@@ -18,6 +18,7 @@ use portolan_proto::Rrset;
 use portolan_proto::RrsetRef;
 use portolan_proto::Rtype;
 use portolan_proto::Section;
+use portolan_proto::address_from_rdata;
 
 /// The networks that are used to decide whether a client and an address are on the same network.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +56,7 @@ impl ClientNetworks {
     /// Returns the addresses of `set` that are in the client's network, or `None` if that is all or
     /// none of them.
     pub(crate) fn select_for_client(&self, client: IpAddr, set: RrsetRef<'_>) -> Option<Rrset> {
-        let addresses: Vec<IpAddr> = set.rdata().filter_map(address).collect();
+        let addresses: Vec<IpAddr> = set.rdata().filter_map(address_from_rdata).collect();
         let is_own = |address: &&IpAddr| self.share_network(client, **address);
         let own: Vec<Rdata> = addresses.iter().filter(is_own).map(rdata).collect();
         if own.is_empty() || own.len() == set.len() {
@@ -99,13 +100,7 @@ impl ClientNetworks {
 /// Returns the address of an A or AAAA record in the answer section.
 fn answer_address(record: &ReplyRecord) -> Option<IpAddr> {
     let is_one = record.section == Section::Answer && is_address_type(record.rtype);
-    is_one.then(|| address(&record.rdata))?
-}
-
-/// Parses A or AAAA RDATA.
-fn address(rdata: &[u8]) -> Option<IpAddr> {
-    let v4 = || <[u8; 4]>::try_from(rdata).ok().map(IpAddr::from);
-    v4().or_else(|| <[u8; 16]>::try_from(rdata).ok().map(IpAddr::from))
+    is_one.then(|| address_from_rdata(&record.rdata))?
 }
 
 fn rdata(address: &IpAddr) -> Rdata {
@@ -183,7 +178,7 @@ mod tests {
         let set = Rrset::encode(&records, 60).unwrap();
         let own = networks.select_for_client(client.parse().unwrap(), set.borrowed());
         let own = own.unwrap_or(set);
-        let found = own.borrowed().rdata().filter_map(address);
+        let found = own.borrowed().rdata().filter_map(address_from_rdata);
         found.map(|address| address.to_string()).collect()
     }
 }

@@ -47,7 +47,9 @@ fn describe_lookup(
 /// Returns a layer that lets unknown names within `zone` fall through.
 fn fallthrough_layer(id: u16, zone: &str) -> LocalLayer {
     LocalLayer {
-        fallthrough: Fallthrough::Within(vec![name(zone)]),
+        fallthrough: Some(Fallthrough {
+            zones: vec![name(zone)],
+        }),
         ..layer(id)
     }
 }

@@ -1,3 +1,4 @@
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_proto::Class;
 use portolan_proto::Name;
 use portolan_proto::Rdata;
@@ -8,7 +9,6 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::BlockComponents;
-use crate::Fallthrough;
 use crate::LocalLayer;
 use crate::QueryEvent;
 use crate::QueryLog;
@@ -117,7 +117,9 @@ impl Stage for SingleRecordStage {
 /// Returns a layer that lets all unknown names fall through.
 fn open_layer() -> LocalLayer {
     LocalLayer {
-        fallthrough: Fallthrough::Within(vec![Name::root()]),
+        fallthrough: Some(Fallthrough {
+            zones: vec![Name::root()],
+        }),
         ..layer(0)
     }
 }
@@ -288,10 +290,10 @@ pub(crate) fn with_components(
                 query.qtype == Rtype::ANY
             }))),
             TestComponent::LateStage => {
-                block.late_stages.push(Arc::new(EmptyAnswerStage(|_| true)))
+                block.late_stages.push(Arc::new(EmptyAnswerStage(|_| true)));
             }
             TestComponent::ResponseFilter => {
-                block.response_filters.push(Arc::new(AnswersOnlyFilter))
+                block.response_filters.push(Arc::new(AnswersOnlyFilter));
             }
             TestComponent::Log => block.hooks.log = Some(Arc::new(NullQueryLog)),
         }

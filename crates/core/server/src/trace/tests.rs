@@ -1,8 +1,8 @@
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
 use proptest::prelude::*;
 
 use super::*;
-use crate::Fallthrough;
 use crate::LocalLayer;
 use crate::testing;
 use crate::testing::a;
@@ -25,7 +25,9 @@ fn fixture() -> (Arc<RecordTable>, ListenerRouting) {
         (1, "a.x", a(4)),
     ]);
     let first = LocalLayer {
-        fallthrough: Fallthrough::Within(vec![name("y")]),
+        fallthrough: Some(Fallthrough {
+            zones: vec![name("y")],
+        }),
         ..layer(0)
     };
     let second = LocalLayer {

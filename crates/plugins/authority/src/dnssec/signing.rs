@@ -73,7 +73,7 @@ pub(crate) struct SigningContext<'a> {
     pub(crate) transfer: &'a [Located<Transfer>],
     pub(crate) layers: &'a [LocalLayer],
     pub(crate) is_clustered: bool,
-    /// Whether names come and go at run time, which limits the TTL of negative answers.
+    /// Whether names are added and removed at run time, which limits the TTL of negative answers.
     pub(crate) has_dynamic_names: bool,
 }
 

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_docker::ContainerMatch;
 use portolan_docker::MatchReason;
 use portolan_proto::Name;
 use portolan_proto::Rtype;
 use portolan_publish::PublishState;
-use portolan_server::Fallthrough;
 use portolan_server::LocalTraceResult;
 use portolan_server::QueryTrace;
 use portolan_server::TraceRequest;
@@ -235,7 +235,7 @@ impl FactCollector<'_> {
         };
         let mut plugins = Vec::new();
         for layer in self.block.iter().flat_map(|block| &block.layers) {
-            let passes = matches!(&layer.fallthrough, Fallthrough::Within(zones) if covers(zones))
+            let passes = matches!(&layer.fallthrough, Some(Fallthrough { zones }) if covers(zones))
                 || layer.is_hosts && self.trace.effective_type == Rtype::PTR
                 || matches!(
                     self.layout.inspector(layer.layer),

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_proto::Name;
 use portolan_proto::Rcode;
 use portolan_proto::Rtype;
 use portolan_server::AnswerRecord;
-use portolan_server::Fallthrough;
 use portolan_server::QueryTrace;
 use portolan_server::Server;
 use portolan_server::TraceRequest;
@@ -45,7 +45,7 @@ pub(crate) fn hidden_types(
             missing: Vec::new(),
         });
     }
-    let falls_through = matches!(&layer.fallthrough, Fallthrough::Within(zones)
+    let falls_through = matches!(&layer.fallthrough, Some(Fallthrough { zones })
         if zones.iter().any(|zone| trace.effective_name.is_within(zone)));
     let missing = [
         (!falls_through).then_some("fallthrough"),

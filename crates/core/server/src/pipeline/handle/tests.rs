@@ -4,6 +4,7 @@ mod zones;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
 use portolan_proto::Class;
 use portolan_proto::Flags;
@@ -16,7 +17,6 @@ use portolan_proto::Section;
 use super::*;
 use crate::BlockComponents;
 use crate::BlockHooks;
-use crate::Fallthrough;
 use crate::LocalLayer;
 use crate::QueryEvent;
 use crate::QueryLog;
@@ -139,7 +139,9 @@ fn a_name_that_no_stage_answers_fails_and_is_logged() {
     let shared = shared(table(&[]));
     let errors = Arc::new(RecordingErrorLog::default());
     let passing = LocalLayer {
-        fallthrough: Fallthrough::Within(vec![Name::root()]),
+        fallthrough: Some(Fallthrough {
+            zones: vec![Name::root()],
+        }),
         ..layer(0)
     };
     let hooks = BlockHooks {
@@ -219,8 +221,10 @@ fn hosts_decides_unknown_ptr_queries_when_no_stage_follows() {
             unknown: action,
             is_hosts: true,
             fallthrough: match has_fallthrough {
-                true => Fallthrough::Within(vec![Name::root()]),
-                false => Fallthrough::Never,
+                true => Some(Fallthrough {
+                    zones: vec![Name::root()],
+                }),
+                false => None,
             },
             ..layer(0)
         };

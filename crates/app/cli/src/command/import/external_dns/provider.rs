@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use anyhow::Context as _;
 use anyhow::bail;
 use anyhow::ensure;
-use portolan_config::PublishProvider;
+use portolan_publish::PublishProvider;
 
 use super::draft::CorefileDraft;
 use super::draft::PUBLISHER;

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use anyhow::ensure;
-use portolan_config::PublishProvider;
+use portolan_publish::PublishProvider;
 use sha2::Digest as _;
 use sha2::Sha256;
 

@@ -280,7 +280,9 @@ async fn a_client_without_recursion_gets_only_local_names() {
         (0, "x.test", a(1)),
     ]));
     let passing = LocalLayer {
-        fallthrough: Fallthrough::Within(vec![Name::root()]),
+        fallthrough: Some(Fallthrough {
+            zones: vec![Name::root()],
+        }),
         ..layer(0)
     };
     let resolver = resolver(&upstream, &["10.0.0.0/8"], true).await;

@@ -38,7 +38,9 @@ fn stage(texts: &[(&str, &str)], fallthrough: &[&str]) -> ZoneStage {
         let loaded = Zone::read(&name(apex), source, &mut |_, _| Err(String::new())).unwrap();
         zones.insert(name(apex), Ok(Arc::new(loaded.zone)));
     }
-    let passing = Fallthrough::Within(vec![Name::root()]);
+    let passing = Some(Fallthrough {
+        zones: vec![Name::root()],
+    });
     let fallthrough = fallthrough.iter();
     let fallthrough = fallthrough.map(|apex| (name(apex), passing.clone()));
     let served = ServedZones::default();

@@ -1,2 +1,0 @@
-pub(crate) use portolan_pool::directive::FORM;
-pub(crate) use portolan_pool::directive::setup;

@@ -1,3 +1,0 @@
-pub(crate) use portolan_server::timeouts::FORM;
-pub use portolan_server::timeouts::Timeouts;
-pub(crate) use portolan_server::timeouts::setup;

@@ -1,1 +1,0 @@
-pub(crate) use portolan_authority::active_zones::*;

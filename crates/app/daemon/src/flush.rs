@@ -1,3 +1,0 @@
-//! Moved to the `console` crate.
-
-pub(crate) use portolan_console::ActiveCaches;
