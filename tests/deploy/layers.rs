@@ -15,6 +15,7 @@ const BETWEEN_PLUGINS: &[(&str, &str)] = &[
     ("authority", "files"),
     ("authority", "kubernetes"),
     ("basic", "files"),
+    ("publish", "wan"),
 ];
 
 /// A crate of the workspace.

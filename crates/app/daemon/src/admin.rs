@@ -11,7 +11,6 @@ use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 
 use crate::console;
-use crate::publish;
 use crate::services::SharedServices;
 
 /// Returns all routes.

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_cluster as cluster;
-use portolan_cluster::ActiveClusters;
 use portolan_config::DockerCluster;
 use portolan_config::ServerBlock;
 use portolan_corefile::location::ConfigLocation;

@@ -4,8 +4,6 @@ use portolan_config::Located;
 use portolan_config::ServerBlock;
 use portolan_publish::DesiredCollector;
 use portolan_publish::PlannedPublisher;
-use portolan_publish::Publishers;
-use portolan_publish::routes;
 use portolan_target::AddressTarget;
 
 use crate::source::RunningSource;

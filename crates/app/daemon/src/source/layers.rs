@@ -1,6 +1,5 @@
 //! Allocates the layer IDs of the record table.
 
-use portolan_console::derived;
 use portolan_table::LayerId;
 
 /// A round-robin allocator of layer IDs.

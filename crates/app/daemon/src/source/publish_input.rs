@@ -1,7 +1,6 @@
 //! The data that sources provide to publishers with `names all` or `publish_only`.
 
 use portolan_config::ServerBlock;
-use portolan_publish::PublishInput;
 
 /// Returns the publishers for which a block's names are collected: those with `names all`, or all
 /// of them if the block has `publish_only`. They are part of the sources' identity, so that no
