@@ -152,7 +152,8 @@ fn timing_validation_succeeds_while_containers_start_and_stop() -> anyhow::Resul
         }
         let kind = peer.as_ref().map(|(kind, _)| kind);
         let verdict = match transfer_and_verify(*at) {
-            // A secondary may drop its connections when it loads a new version. This server may not.
+            // A secondary may drop its connections when it loads a new version. This server may
+            // not.
             Err(error) if peer.is_some() && error.to_string().contains("communications error") => {
                 println!("{kind:?} is asked again: {error}");
                 transfer_and_verify(*at)

@@ -1,8 +1,8 @@
 //! The TOML configuration format.
 //!
 //! A TOML file is translated to Corefile tokens using the syntax that each directive declares
-//! ([`portolan_corefile::form`]). The tokens are then processed like those of a Corefile, so the two formats
-//! cannot differ in meaning.
+//! ([`portolan_corefile::form`]). The tokens are then processed like those of a Corefile, so the
+//! two formats cannot differ in meaning.
 
 mod directive;
 mod server;

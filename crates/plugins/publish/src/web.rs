@@ -90,7 +90,8 @@ pub enum ProviderApi {
 }
 
 impl HttpProvider {
-    /// Creates the provider of a publisher without sending any request. Returns `None` for RFC 2136.
+    /// Creates the provider of a publisher without sending any request. Returns `None` for RFC
+    /// 2136.
     pub fn new(publish: &Publish, tasks: &TaskTracker) -> Option<Self> {
         let api = match publish.provider {
             PublishProvider::Rfc2136 => return None,

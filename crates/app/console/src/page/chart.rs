@@ -1,6 +1,7 @@
 //! The chart of queries per second, stacked by outcome, as SVG.
 //!
-//! Positions are percentages, so that the plot stretches to any width while its text keeps its size.
+//! Positions are percentages, so that the plot stretches to any width while its text keeps its
+//! size.
 
 use std::fmt;
 use std::fmt::Write as _;
@@ -44,7 +45,8 @@ const MAX_LABEL: usize = 16;
 /// The smallest distance between two markers, in percent.
 const MARKER_SPACING: f64 = 2.4;
 
-/// The outcomes from the top of the stack down: a CSS class, and the share of queries at or below it.
+/// The outcomes from the top of the stack down: a CSS class, and the share of queries at or below
+/// it.
 const BANDS: [(&str, ShareFn); 4] = [
     ("fail", |_| 1.0),
     ("deep", |sample| 1.0 - sample.failed),

@@ -33,7 +33,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct BootstrapServers {
     /// The servers of the `resolver` property, which are queried in order.
     pub(crate) resolver: Vec<SocketAddr>,
-    /// The upstreams of each stanza that forwards the name. Those of one stanza are queried together.
+    /// The upstreams of each stanza that forwards the name. Those of one stanza are queried
+    /// together.
     pub(crate) upstreams: Vec<Vec<Arc<Upstream>>>,
 }
 

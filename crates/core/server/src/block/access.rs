@@ -75,7 +75,8 @@ impl AccessRules {
         reply
             .records
             .retain(|record| match (record.section, covered_type(record)) {
-                // Validators and caches need the SOA and the proofs, which hold no data of the name.
+                // Validators and caches need the SOA and the proofs, which hold no data of the
+                // name.
                 (Section::Authority, _) | (Section::Answer, Rtype::CNAME | Rtype::DNAME) => true,
                 (_, rtype) => permits(&record.owner, rtype),
             });

@@ -19,8 +19,8 @@ use crate::problems::subject;
 pub(super) struct DivergentMembers(BTreeMap<Arc<str>, (Instant, Instant)>);
 
 impl DivergentMembers {
-    /// Records that a member has announced a version of `zone`. `differs_in` is the zone's directive
-    /// if the contents differ, and `None` if they are equal or the zone is not served.
+    /// Records that a member has announced a version of `zone`. `differs_in` is the zone's
+    /// directive if the contents differ, and `None` if they are equal or the zone is not served.
     pub(super) fn update(
         &mut self,
         zone: &Name,

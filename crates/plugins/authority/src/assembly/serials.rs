@@ -280,7 +280,8 @@ impl BlockSerials {
             .filter(|_| !zone.has_signed_serial() && self.secondaries.any_for(zone.base.apex()))
     }
 
-    /// Reports a serial that a restart would lower, unnoticed by secondaries that cannot be queried.
+    /// Reports a serial that a restart would lower, unnoticed by secondaries that cannot be
+    /// queried.
     fn report_lead(&self, zone: &ZoneDraft<'_>, serial: u32, clock: Option<u32>) {
         let apex = zone.base.apex();
         let safe = clock.map_or_else(|| zone.written_serial(), |it| it.wrapping_add(MAX_LEAD));

@@ -52,8 +52,8 @@ pub struct HostsTask {
 }
 
 impl HostsTask {
-    /// Starts the task. Its rows belong to `layer`. The first batch is sent as soon as the files are
-    /// read and contains the rows of all of them; later batches contain only changed files.
+    /// Starts the task. Its rows belong to `layer`. The first batch is sent as soon as the files
+    /// are read and contains the rows of all of them; later batches contain only changed files.
     ///
     /// The task ends when it is cancelled or the receiver of `changes` is closed. It does not
     /// withdraw its rows then; that is left to the caller.

@@ -47,8 +47,8 @@ impl<P: PeerAddr> ReceiveBatch<P> {
         }
     }
 
-    /// Receives the datagrams that have arrived, at most [`MAX_RECEIVE_BATCH`]. With `may_block`, it
-    /// waits for the first.
+    /// Receives the datagrams that have arrived, at most [`MAX_RECEIVE_BATCH`]. With `may_block`,
+    /// it waits for the first.
     pub(super) fn receive(&mut self, socket: &UdpSocket, may_block: bool) -> Result<(), Errno> {
         self.queries.clear();
         for received in self.receiver.receive(socket, may_block)? {

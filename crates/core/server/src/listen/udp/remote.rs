@@ -1,4 +1,5 @@
-//! Answers UDP queries from outside the local networks, within the [rate limits](crate::listen::rrl).
+//! Answers UDP queries from outside the local networks, within the [rate
+//! limits](crate::listen::rrl).
 
 use std::sync::Arc;
 
