@@ -16,12 +16,10 @@ mod sizes;
 #[path = "console/watched.rs"]
 mod watched;
 
-use std::env;
-use std::fs;
 use std::path::PathBuf;
+use std::{env, fs};
 
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 
 fn main() -> anyhow::Result<()> {
     let mut binary = PathBuf::from(env!("CARGO_BIN_EXE_portolan"));

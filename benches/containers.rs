@@ -5,23 +5,18 @@
 //! within a round is used; the report shows its median next to the target. `--binary PATH` measures
 //! another binary, and `--rounds N` sets the number of rounds.
 
-use std::env;
-use std::fs;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
+use std::{env, fs};
 
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
 use portolan_testkit::process;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::TEST_TIMEOUT;
 use tempfile::TempDir;
 

@@ -8,27 +8,17 @@
 #[expect(dead_code, reason = "tests need more of it")]
 mod keys;
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use keys::DnssecKeyFiles;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
 use portolan_testkit::wait::TEST_TIMEOUT;
 
 /// A server with the zone `example.org`, and with `example.net` names that are in no zone.

@@ -5,19 +5,13 @@
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 use portolan_testkit::wait::TEST_TIMEOUT;
 
 /// A pattern of queries whose instruction count is measured.

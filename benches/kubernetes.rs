@@ -3,26 +3,16 @@
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::gateway;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::route;
-use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
-use serde_json::Value;
-use serde_json::json;
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress, route, service};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
+use serde_json::{Value, json};
 
 const OBJECTS: u32 = 5_000;
 

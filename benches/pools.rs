@@ -3,25 +3,18 @@
 
 #![expect(clippy::print_stdout, reason = "figures are for people")]
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::allow_open_files;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{
+    ProcessBuilder, TestProcess, allow_open_files, clock, free_port, pause,
+};
 use tokio::net::TcpSocket;
-use tokio::runtime::Builder;
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle};
 
 fn main() -> anyhow::Result<()> {
     allow_open_files(4_096)?;

@@ -13,20 +13,12 @@ mod support;
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use peer::SECRET;
-use peer::UpdateServer;
-use peer::UpdateServerKind;
+use peer::{SECRET, UpdateServer, UpdateServerKind};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port, pause};
 
 /// The number of containers to start. Every tenth is also stopped.
 const STARTS: usize = 100;

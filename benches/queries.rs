@@ -53,8 +53,7 @@ mod targets;
 use std::fs;
 use std::process::ExitCode;
 
-use crate::options::QueryBenchOptions;
-use crate::options::RunMode;
+use crate::options::{QueryBenchOptions, RunMode};
 use crate::scenario::QueryScenario;
 
 fn main() -> ExitCode {

@@ -5,22 +5,17 @@
 //! left to settle after the last change, so that temporary memory is freed. `--binary PATH`
 //! measures another binary, such as the one in the image.
 
-use std::env;
-use std::fs;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
+use std::{env, fs};
 
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
 use portolan_testkit::process;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 

@@ -2,8 +2,7 @@
 //! that are the same in every run.
 
 use std::fs;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 /// A seeded random number generator whose sequence does not depend on the version of a crate.

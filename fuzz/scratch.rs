@@ -1,10 +1,8 @@
 //! A directory for the targets whose parsers read files.
 
-use std::env;
-use std::fs;
 use std::path::PathBuf;
-use std::process;
 use std::sync::LazyLock;
+use std::{env, fs, process};
 
 /// A temporary directory for this process. `just fuzz` removes it together with its parent.
 pub(crate) static DIRECTORY: LazyLock<PathBuf> = LazyLock::new(|| {

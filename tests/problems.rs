@@ -16,8 +16,7 @@ mod zones;
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually_within;
 use serde_json::Value;
 

@@ -1,22 +1,15 @@
 //! The server fixture: a running server with its ports, clients, log and admin endpoints.
 
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 use hickory_proto::op::Message;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::exposition;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
 use portolan_testkit::wait::eventually;
 
 use crate::cli::fixture::run;

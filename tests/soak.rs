@@ -19,18 +19,15 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use clients::SoakClients;
-use events::EVENTS;
-use events::SoakEnvironment;
+use events::{EVENTS, SoakEnvironment};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::wait::eventually;
 use usage::ResourceUsage;
 
 use crate::dns::dnssec::keys::run;
 use crate::publish::fixture::soak_time;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 /// The minimum duration of a round in a long run.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(15);

@@ -2,16 +2,10 @@
 
 use std::path::Path;
 
-use crate::churn;
 use crate::churn::ChurnDisturbance;
-use crate::hostile;
-use crate::partition;
 use crate::report::ExperimentReport;
-use crate::rolling;
-use crate::spread;
-use crate::unauthorized;
-use crate::withdrawal;
 use crate::withdrawal::NodeFailure;
+use crate::{churn, hostile, partition, rolling, spread, unauthorized, withdrawal};
 
 /// A cluster scenario that the benchmark can measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

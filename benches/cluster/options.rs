@@ -1,8 +1,6 @@
 //! Command-line arguments of the cluster benchmark.
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 
 use crate::experiment::ClusterExperiment;
 

@@ -4,10 +4,8 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use portolan_testkit::cluster::AnswerDiff;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::cluster::{AnswerDiff, TestCluster};
+use portolan_testkit::process::{clock, pause};
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

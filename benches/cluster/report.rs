@@ -3,8 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use portolan_testkit::cluster::AnswerDiff;
-use portolan_testkit::cluster::DurationSeries;
+use portolan_testkit::cluster::{AnswerDiff, DurationSeries};
 
 use crate::experiment::ClusterExperiment;
 

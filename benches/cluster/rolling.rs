@@ -1,7 +1,6 @@
 //! The rolling restart experiment: all nodes restart in turn under a query load.
 
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::restart_all;
+use portolan_testkit::cluster::{TestCluster, restart_all};
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use portolan_testkit::cluster::ExpectedRecords;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::cluster::{ExpectedRecords, TestCluster};
+use portolan_testkit::process::{clock, pause};
 
 use crate::experiment::binary;
 use crate::report::ExperimentReport;

@@ -1,26 +1,16 @@
 //! A server that watches a fake engine, for the console benchmark.
 
-use std::io::Read;
-use std::io::Write;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::ops::Range;
 use std::path::Path;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::eventually_within;
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, clock, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, eventually_within};
 use tempfile::TempDir;
 
 /// A running server with its fake Docker Engine and its console address.

@@ -3,8 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{free_port, pause};
 
 use crate::quartiles;
 use crate::server::ConsoleBenchServer;

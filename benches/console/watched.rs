@@ -2,22 +2,17 @@
 //! runs.
 
 use std::io::Write as _;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::net::{TcpStream, UdpSocket};
 use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::SocketAddr;
-use std::os::unix::net::UnixStream;
+use std::os::unix::net::{SocketAddr, UnixStream};
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::wait::TEST_TIMEOUT;
 
 use crate::quartiles;
-use crate::server::ConsoleBenchServer;
-use crate::server::get;
-use crate::server::request;
+use crate::server::{ConsoleBenchServer, get, request};
 
 /// The number of pairs of runs.
 const ROUNDS: usize = 9;

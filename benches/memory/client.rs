@@ -1,19 +1,14 @@
 //! Client sockets, and a monitor that queries a local name throughout each phase.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::thread::JoinHandle;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 
 use crate::question::QueryKind;
 use crate::tally::OutcomeCounts;

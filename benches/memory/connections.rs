@@ -1,16 +1,13 @@
 //! TCP loads: clients that read large answers, do not read them, send half a message, or stay idle.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_testkit::client::stream_from;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 
 use crate::client::address;
 use crate::question::QueryKind;

@@ -7,12 +7,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 
-use crate::client::address;
-use crate::client::datagrams_from;
-use crate::client::receive;
+use crate::client::{address, datagrams_from, receive};
 use crate::question::QueryKind;
 use crate::tally::OutcomeCounts;
 

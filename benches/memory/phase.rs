@@ -6,13 +6,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use portolan_testkit::process::pause;
 
-use crate::client::LocalNameMonitor;
-use crate::client::MonitorResults;
-use crate::connections;
+use crate::client::{LocalNameMonitor, MonitorResults};
 use crate::connections::ClientGroup;
-use crate::datagrams;
 use crate::server::MeasuredServer;
 use crate::tally::OutcomeCounts;
+use crate::{connections, datagrams};
 
 /// The number of queries to silent upstreams. It exceeds the server's limit on waiting queries.
 const SILENT: u32 = 8_000;

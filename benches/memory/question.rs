@@ -1,8 +1,7 @@
 //! The queries of the memory benchmark and their answers, which are derived from the name.
 
 use anyhow::Context as _;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Rtype;
+use portolan_proto::{HEADER_LEN, Rtype};
 
 /// The number of records in a large answer, and the size of each in bytes.
 const LARGE: (usize, usize) = (234, 256);

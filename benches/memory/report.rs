@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::phase::LoadPhase;
-use crate::phase::PhaseResults;
+use crate::phase::{LoadPhase, PhaseResults};
 
 /// The target for peak resident memory: 50 MB, in KiB.
 const MAX_RESIDENT_KIB: u64 = 50_000_000 / 1024;

@@ -1,16 +1,12 @@
 //! The server under measurement, and its upstreams.
 
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 use portolan_testkit::wait::eventually;
 
 use crate::client::LOCAL;

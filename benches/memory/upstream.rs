@@ -1,14 +1,8 @@
 //! The upstreams of the memory benchmark: one that answers every name, and frozen ones.
 
-use std::io;
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
-use std::net::UdpSocket;
-use std::thread;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::{io, thread};
 
 use anyhow::Context as _;
 

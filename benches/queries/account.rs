@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
 /// Returns the CPU time that a process and its descendants have used so far, excluding threads that
 /// have exited.

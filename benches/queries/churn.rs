@@ -1,18 +1,14 @@
 //! Container churn on a fake engine, applied while a server is under load.
 
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
-use tokio::runtime::Builder;
-use tokio::runtime::Runtime;
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use tokio::runtime::{Builder, Runtime};
 
 /// A fake engine that starts and stops containers continuously while enabled.
 pub(crate) struct ContainerChurn {

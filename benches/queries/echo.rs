@@ -3,27 +3,16 @@
 //! It parses nothing and looks nothing up, so its cost is the kernel's cost for one datagram in and
 //! one out. It receives and sends 32 datagrams per system call.
 
-use std::io::IoSlice;
-use std::io::IoSliceMut;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::io::{IoSlice, IoSliceMut};
+use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::AsRawFd as _;
 use std::thread;
 
-use nix::sys::socket::AddressFamily;
-use nix::sys::socket::MsgFlags;
-use nix::sys::socket::MultiHeaders;
-use nix::sys::socket::SockFlag;
-use nix::sys::socket::SockType;
-use nix::sys::socket::SockaddrIn;
-use nix::sys::socket::SockaddrIn6;
-use nix::sys::socket::SockaddrLike;
-use nix::sys::socket::bind;
-use nix::sys::socket::recvmmsg;
-use nix::sys::socket::sendmmsg;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::socket;
 use nix::sys::socket::sockopt::ReusePort;
+use nix::sys::socket::{
+    AddressFamily, MsgFlags, MultiHeaders, SockFlag, SockType, SockaddrIn, SockaddrIn6,
+    SockaddrLike, bind, recvmmsg, sendmmsg, setsockopt, socket,
+};
 
 /// Answers forever in `workers` threads, each with its own socket.
 pub(crate) fn run(address: SocketAddr, workers: u32) -> anyhow::Result<()> {

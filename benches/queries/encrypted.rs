@@ -1,29 +1,21 @@
 //! Load generators for TLS and HTTPS. dnsperf 2.10 is unsuitable: it loses HTTP/2 responses that
 //! share a TLS record, and stalls with only one query outstanding.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
-use std::sync::Arc;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use portolan_testkit::process::clock;
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::wait::TEST_TIMEOUT;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::ClientConnection;
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::StreamOwned;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::generator::LoadResults;
-use crate::generator::QueryGenerator;
+use crate::generator::{LoadResults, QueryGenerator};
 use crate::names::ZONE;
 
 /// The certificate and key that all servers use.

@@ -5,32 +5,17 @@
 //! one system call (`UDP_SEGMENT`, `recvmmsg`), so that the client is cheaper than the server.
 
 use std::fmt;
-use std::io::IoSlice;
-use std::io::IoSliceMut;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::io::{IoSlice, IoSliceMut};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::os::fd::AsRawFd as _;
 use std::str::FromStr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
-use nix::sys::socket::ControlMessage;
-use nix::sys::socket::MsgFlags;
-use nix::sys::socket::MultiHeaders;
-use nix::sys::socket::recvmmsg;
-use nix::sys::socket::sendmsg;
+use anyhow::{Context as _, bail, ensure};
+use nix::sys::socket::{ControlMessage, MsgFlags, MultiHeaders, recvmmsg, sendmsg};
 
-use crate::encrypted;
 use crate::encrypted::EncryptedTransport;
-use crate::names;
-use crate::paced;
-use crate::stream;
+use crate::{encrypted, names, paced, stream};
 
 /// The transport, socket count and pacing of the generated queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

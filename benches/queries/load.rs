@@ -2,16 +2,12 @@
 
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
-use crate::account;
-use crate::encrypted;
-use crate::generator::LoadResults;
-use crate::generator::LoadSpec;
-use crate::machine;
+use crate::generator::{LoadResults, LoadSpec};
 use crate::machine::CpuAffinity;
 use crate::servers::BenchServer;
+use crate::{account, encrypted, machine};
 
 /// The throughput, CPU cost and latency of one server in one round.
 #[derive(Clone, Copy, Debug)]

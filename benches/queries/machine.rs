@@ -1,9 +1,8 @@
 //! Information about the machine, and pinning of programs to cores.
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::thread;
+use std::{fs, thread};
 
 /// The CPU core to which a process is pinned, on machines with at least two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

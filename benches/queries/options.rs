@@ -2,17 +2,13 @@
 
 use std::collections::HashSet;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 
-use crate::answers;
 use crate::generator::LoadSpec;
 use crate::scenario::QueryScenario;
-use crate::servers;
+use crate::{answers, servers};
 
 /// The role in which the benchmark executable runs.
 pub(crate) enum RunMode {

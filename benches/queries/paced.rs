@@ -3,11 +3,9 @@
 //! due during it.
 
 use std::net::UdpSocket;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::generator::LoadResults;
-use crate::generator::QueryGenerator;
+use crate::generator::{LoadResults, QueryGenerator};
 
 /// The outstanding queries of an open-loop load, with the results so far.
 struct OutstandingQueries {

@@ -2,10 +2,9 @@
 
 use std::fmt::Write as _;
 
-use crate::report;
 use crate::rounds::ScenarioResults;
 use crate::scenario::QueryScenario;
-use crate::servers;
+use crate::{report, servers};
 
 /// A titled group of bars that share a scale.
 struct BarGroup {

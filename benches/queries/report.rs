@@ -3,8 +3,7 @@
 use crate::answers;
 use crate::answers::AnswerCosts;
 use crate::load::RoundSample;
-use crate::rounds::ScenarioResults;
-use crate::rounds::ServerResults;
+use crate::rounds::{ScenarioResults, ServerResults};
 
 /// The legend of the tables.
 pub(crate) const NOTES: &str = "

@@ -3,16 +3,14 @@
 
 use std::time::Duration;
 
-use crate::generator::LoadShape;
-use crate::generator::LoadSpec;
-use crate::load;
+use crate::generator::{LoadShape, LoadSpec};
 use crate::load::RoundSample;
 use crate::machine::CpuAffinity;
 use crate::names::NameSet;
 use crate::options::QueryBenchOptions;
 use crate::scenario::QueryScenario;
-use crate::servers;
 use crate::servers::BenchServer;
+use crate::{load, servers};
 
 /// The measurements of all servers in one scenario.
 pub(crate) struct ScenarioResults {

@@ -4,19 +4,12 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use crate::encrypted::EncryptedTransport;
-use crate::generator::LoadShape;
-use crate::generator::NameSelection;
-use crate::machine;
+use crate::generator::{LoadShape, NameSelection};
 use crate::machine::CpuAffinity;
-use crate::names;
 use crate::names::NameSet;
-use crate::options::PortolanBuild;
-use crate::options::QueryBenchOptions;
-use crate::servers;
-use crate::servers::BenchServer;
-use crate::servers::PortolanVariant;
-use crate::servers::ServerPlacement;
-use crate::servers::ServerRole;
+use crate::options::{PortolanBuild, QueryBenchOptions};
+use crate::servers::{BenchServer, PortolanVariant, ServerPlacement, ServerRole};
+use crate::{machine, names, servers};
 
 /// A combination of server role, transport and load that the query benchmark measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,47 +4,26 @@
 #[path = "servers/peers.rs"]
 mod peers;
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
-pub(crate) use peers::COREDNS;
-pub(crate) use peers::DNSDIST;
-pub(crate) use peers::DNSMASQ;
-pub(crate) use peers::KNOT;
-pub(crate) use peers::NAMED;
-pub(crate) use peers::NSD;
-pub(crate) use peers::RECURSOR;
-pub(crate) use peers::UNBOUND;
-pub(crate) use peers::USUAL_COREDNS;
-pub(crate) use peers::coredns;
-pub(crate) use peers::dnsdist;
-pub(crate) use peers::dnsmasq;
-pub(crate) use peers::knot;
-pub(crate) use peers::named;
-pub(crate) use peers::nsd;
-pub(crate) use peers::recursor;
-pub(crate) use peers::unbound;
+use hickory_proto::rr::{RData, RecordType};
+pub(crate) use peers::{
+    COREDNS, DNSDIST, DNSMASQ, KNOT, NAMED, NSD, RECURSOR, UNBOUND, USUAL_COREDNS, coredns,
+    dnsdist, dnsmasq, knot, named, nsd, recursor, unbound,
+};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
 
-use crate::account;
 use crate::churn::ContainerChurn;
-use crate::encrypted;
 use crate::encrypted::EncryptedTransport;
-use crate::machine;
 use crate::machine::CpuAffinity;
-use crate::names::NameSet;
-use crate::names::ZONE;
+use crate::names::{NameSet, ZONE};
 use crate::options::PortolanBuild;
+use crate::{account, encrypted, machine};
 
 /// A running DNS server that the query benchmark measures.
 pub(crate) struct BenchServer {

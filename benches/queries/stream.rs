@@ -1,17 +1,12 @@
 //! The TCP load: connections with one query outstanding each.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::time::Duration;
-use std::time::Instant;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
-use crate::generator::LoadResults;
-use crate::generator::QueryGenerator;
+use crate::generator::{LoadResults, QueryGenerator};
 
 /// Sends queries over `connections` connections for the duration `length`.
 pub(crate) fn run_load(

@@ -2,10 +2,9 @@
 
 use crate::answers::AnswerCosts;
 use crate::load::RoundSample;
-use crate::report;
 use crate::rounds::ScenarioResults;
 use crate::scenario::QueryScenario;
-use crate::servers;
+use crate::{report, servers};
 
 /// A performance goal for one scenario and Portolan variant.
 struct PerformanceTarget {

@@ -1,11 +1,8 @@
 //! Checks discovery packets: the sender has a printable name of bounded length, and encoding is
 //! lossless.
 
-use super::DiscoveryPacket;
-use super::MAX_PACKET_SIZE;
-use super::PacketSender;
-use crate::member::MAX_NAME;
-use crate::member::MemberId;
+use super::{DiscoveryPacket, MAX_PACKET_SIZE, PacketSender};
+use crate::member::{MAX_NAME, MemberId};
 
 /// Treats the input as a datagram, and as the name of a member that sends one. Returns
 /// whether the datagram has a sender.

@@ -1,13 +1,9 @@
 //! Checks DNSSEC key files: a key is accepted only with its own private part, and no error reveals
 //! that part.
 
-use portolan_proto::Class;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_zone::InputFile;
-use portolan_zone::ParseError;
+use portolan_proto::{Class, Rtype, Section};
 use portolan_zone::dnssec::ZoneKey;
-use portolan_zone::read_record;
+use portolan_zone::{InputFile, ParseError, read_record};
 
 /// The first line for each field wins, so prepending these lines replaces the secret of any kind of
 /// key.

@@ -1,10 +1,6 @@
 //! Checks upstream responses: each is parsed or rejected, and is relayed within the size limit.
 
-use portolan_proto::EdnsReply;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::ResponseHeader;
-use portolan_proto::ResponseWriter;
+use portolan_proto::{EdnsReply, Message, Query, ResponseHeader, ResponseWriter};
 
 /// Parses an upstream response, modifies it as the cache does, and relays it.
 pub(crate) fn check(octets: &[u8]) {

@@ -1,20 +1,9 @@
 //! Checks client queries: each is parsed or rejected, and is answered within the size limit.
 
-use portolan_proto::Ede;
-use portolan_proto::EdnsReply;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Message;
-use portolan_proto::NegativeSoa;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::QueryReadError;
-use portolan_proto::Rcode;
-use portolan_proto::Rdata;
-use portolan_proto::ResponseHeader;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rrset;
-use portolan_proto::Section;
-use portolan_proto::SimpleQuery;
+use portolan_proto::{
+    Ede, EdnsReply, HEADER_LEN, Message, NegativeSoa, Qname, Query, QueryReadError, Rcode, Rdata,
+    ResponseHeader, ResponseWriter, Rrset, Section, SimpleQuery,
+};
 
 /// Parses a client query and writes a response.
 pub(crate) fn check(octets: &[u8]) {

@@ -1,19 +1,11 @@
 //! Checks incoming zone transfers: an accepted zone can be transferred onward and stored unchanged.
 
-use std::sync::Arc;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rtype;
-use portolan_zone::InputFile;
-use portolan_zone::TransferContent;
-use portolan_zone::TransferDecoder;
-use portolan_zone::TransferEncoder;
-use portolan_zone::TransferProgress;
-use portolan_zone::Zone;
+use portolan_proto::{Message, Name, Query, ResponseWriter, Rtype};
+use portolan_zone::{
+    InputFile, TransferContent, TransferDecoder, TransferEncoder, TransferProgress, Zone,
+};
 
 static APEX: LazyLock<Name> = LazyLock::new(|| "example.org".parse().expect("a valid name"));
 

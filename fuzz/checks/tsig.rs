@@ -1,14 +1,9 @@
 //! Checks TSIG records: only messages that were signed with the key are verified.
 
-use std::hash::DefaultHasher;
-use std::hash::Hasher as _;
+use std::hash::{DefaultHasher, Hasher as _};
 
-use portolan_proto::HEADER_LEN;
-use portolan_proto::TsigRecord;
-use portolan_tsig::TsigAlgorithm;
-use portolan_tsig::TsigExchange;
-use portolan_tsig::TsigKey;
-use portolan_tsig::TsigKeyring;
+use portolan_proto::{HEADER_LEN, TsigRecord};
+use portolan_tsig::{TsigAlgorithm, TsigExchange, TsigKey, TsigKeyring};
 
 /// The time at which the seeds were signed.
 const NOW: u64 = 1_800_000_000;

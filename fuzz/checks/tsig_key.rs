@@ -3,9 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use portolan_config::Environment;
-use portolan_config::LoadOptions;
-use portolan_config::load_corefile;
+use portolan_config::{Environment, LoadOptions, load_corefile};
 use portolan_tsig::TsigKey;
 
 struct EmptyEnvironment;

@@ -11,9 +11,7 @@ mod member;
 mod packet;
 
 use libfuzzer_sys::fuzz_target;
-use packet::MAX_PACKET_SIZE;
-use packet::DiscoveryPacket;
-use packet::PacketSender;
+use packet::{DiscoveryPacket, MAX_PACKET_SIZE, PacketSender};
 
 fuzz_target!(|input: &[u8]| {
     discovery::check(input);

@@ -2,17 +2,12 @@
 
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
 
-use super::fixture::BINARY;
-use super::fixture::CommandOutput;
-use super::fixture::run_to_completion;
-use crate::support::needs;
-use crate::support::needs_root;
+use super::fixture::{BINARY, CommandOutput, run_to_completion};
+use crate::support::{needs, needs_root};
 
 /// A server in its own network namespace, because its admin ports are fixed and forwarded queries
 /// must not leave the machine.

@@ -4,14 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::BINARY;
-use super::fixture::run;
-use super::fixture::run_to_completion;
+use super::fixture::{BINARY, run, run_to_completion};
 use crate::server::ServerPorts;
 use crate::support::portolan;
 

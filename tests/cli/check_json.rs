@@ -1,11 +1,9 @@
 //! Tests of `portolan check --json`, which editors use.
 
 use anyhow::ensure;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::fixture::run;
-use super::fixture::run_with_input;
+use super::fixture::{run, run_with_input};
 
 #[test]
 fn each_error_and_warning_has_its_position() -> anyhow::Result<()> {

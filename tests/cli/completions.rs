@@ -5,9 +5,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::fixture::BINARY;
-use super::fixture::run;
-use super::fixture::run_to_completion;
+use super::fixture::{BINARY, run, run_to_completion};
 
 #[test]
 fn bash_completes_commands_and_flags() -> anyhow::Result<()> {

@@ -1,8 +1,6 @@
 //! Tests of the errors for invalid configurations.
 
-use std::net::Ipv4Addr;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 
 use anyhow::ensure;
 use portolan_testkit::process::pause;

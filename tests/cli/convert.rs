@@ -4,9 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::fixture::BINARY;
-use super::fixture::run;
-use super::fixture::run_to_completion;
+use super::fixture::{BINARY, run, run_to_completion};
 
 /// A Corefile with snippets, imports and comments, which TOML cannot express.
 const COREFILE: &str = "# Mine

@@ -1,16 +1,11 @@
 //! Fixtures for CLI tests: commands that run to completion.
 
 use std::fs;
-use std::io::Read as _;
-use std::io::Write as _;
-use std::process::Command;
-use std::process::Stdio;
+use std::io::{Read as _, Write as _};
+use std::process::{Command, Stdio};
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
+use anyhow::{Context as _, bail, ensure};
+use hickory_proto::op::{Message, ResponseCode};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 

@@ -2,16 +2,12 @@
 
 use std::fs;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::BINARY;
-use super::fixture::run;
-use super::fixture::run_with_input;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
+use super::fixture::{BINARY, run, run_with_input};
+use crate::server::{ServerPorts, TestServer};
 
 /// A server that answers one name and nothing else.
 const SMALL: &str = ".:@dns {

@@ -4,9 +4,7 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
 use portolan_testkit::process::Signal;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder};
 
 use super::fixture::run;
 use crate::observe::http;

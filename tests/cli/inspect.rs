@@ -6,14 +6,10 @@ use anyhow::ensure;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::fixture::BINARY;
-use super::fixture::CommandOutput;
-use super::fixture::run;
-use super::fixture::run_to_completion;
+use super::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::observe::http;
 use crate::pools::service::FakeHttpService;
-use crate::publish::mock::MockProviders;
-use crate::publish::mock::TOKEN;
+use crate::publish::mock::{MockProviders, TOKEN};
 use crate::server::TestServer;
 
 /// A server with a few names.

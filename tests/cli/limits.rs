@@ -9,9 +9,7 @@ mod server;
 use std::fs;
 use std::path::Path;
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 

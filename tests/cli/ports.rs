@@ -1,30 +1,20 @@
 //! Tests of ports that are in use or privileged.
 
 use std::fmt::Write as _;
-use std::net::Ipv4Addr;
-use std::net::TcpListener;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, time_limit};
 
-use super::fixture::BINARY;
-use super::fixture::CommandOutput;
-use super::fixture::run;
-use super::fixture::run_to_completion;
+use super::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::observe::http::get;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::skip;
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{needs, needs_root, skip};
 
 #[test]
 fn timing_a_privileged_port_is_refused_at_once_with_the_remedies() -> anyhow::Result<()> {

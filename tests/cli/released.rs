@@ -1,33 +1,24 @@
 //! Tests that the configurations, scripts and dashboards of the first release (commit 4c87155)
 //! still work.
 
-use std::env;
-use std::ffi::OsStr;
-use std::ffi::OsString;
-use std::fs;
+use std::ffi::{OsStr, OsString};
 use std::process::Command;
+use std::{env, fs};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
+use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::fixture::BINARY;
-use super::fixture::run;
-use super::fixture::run_to_completion;
+use super::fixture::{BINARY, run, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
-use crate::observe::http::get;
-use crate::observe::http::request;
+use crate::observe::http::{get, request};
 use crate::observe::reference::documented;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{needs, needs_root};
 
 /// The ports used by the configurations of the first release.
 const PORTS: ServerPorts = ServerPorts {

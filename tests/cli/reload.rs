@@ -3,22 +3,15 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port, pause};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::BINARY;
 use crate::observe::http;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
+use crate::server::{ServerPorts, TestServer};
 
 /// A Corefile that is checked for changes every two seconds.
 const WATCHED: &str = ".:@dns {

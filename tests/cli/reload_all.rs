@@ -6,13 +6,10 @@ use std::time::Duration;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::LoadResponse;
+use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadResponse};
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::process::Signal;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
 use super::fixture::BINARY;
 use crate::dns::dnssec::keys::DnssecKeyFiles;

@@ -1,16 +1,13 @@
 //! Tests of configuration reloads that fail.
 
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
 
 use anyhow::ensure;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{Signal, free_port, pause};
 use portolan_testkit::wait::eventually;
 
 use crate::server::TestServer;

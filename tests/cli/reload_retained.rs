@@ -2,18 +2,14 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::pause;
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use portolan_testkit::process::{Signal, pause};
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::wait::eventually;
 
-use crate::server::ServerPorts;
-use crate::server::TestServer;
+use crate::server::{ServerPorts, TestServer};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn containers_are_kept_without_querying_docker_again() -> anyhow::Result<()> {

@@ -1,27 +1,18 @@
 //! Tests of signal handling and shutdown.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{Signal, clock, free_port, pause};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
+use portolan_testkit::wait::{eventually, time_limit};
 
 use super::fixture::ensure_rcode;
 use crate::server::TestServer;

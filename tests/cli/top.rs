@@ -2,15 +2,12 @@
 
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::BINARY;
-use super::fixture::CommandOutput;
-use super::fixture::run_to_completion;
+use super::fixture::{BINARY, CommandOutput, run_to_completion};
 use crate::observe::http;
 use crate::server::TestServer;
 use crate::support::needs;

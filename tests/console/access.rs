@@ -6,8 +6,7 @@ use anyhow::ensure;
 use portolan_testkit::wait::eventually;
 
 use super::fixture::EngineFixture;
-use crate::cli::fixture::BINARY;
-use crate::cli::fixture::run_to_completion;
+use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
 use crate::server::TestServer;

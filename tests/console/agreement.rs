@@ -1,14 +1,11 @@
 //! Tests that explanations agree with the responses that clients receive.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::Query;
+use anyhow::{Context as _, ensure};
+use hickory_proto::op::{Message, Query};
 use portolan_proto::Rcode;
 use portolan_testkit::wait::TEST_TIMEOUT;
 

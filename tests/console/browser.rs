@@ -1,20 +1,14 @@
 //! Drives Chromium through `browser.py` for tests of the console pages.
 
-use std::io::BufRead as _;
-use std::io::BufReader;
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::Child;
-use std::process::ChildStdout;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, ChildStdout, Command, Stdio};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::needs;
-use crate::support::skip;
+use crate::support::{needs, skip};
 
 /// A running `browser.py` script that controls Chromium and reports its results as JSON lines.
 pub(super) struct BrowserSession {

@@ -1,22 +1,19 @@
 //! Tests of the `explain` causes that need a fake engine, a cluster or a separate network. The
 //! others are in `observe::explain` and `docker::explain`.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::EngineFixture;
-use super::fixture::member;
+use super::fixture::{EngineFixture, member};
 use super::lists::api_get;
 use crate::cli::fixture::run;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::await_explanation;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 const APP_QUERY: &str = "name=app.example.org";
 

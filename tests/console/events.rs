@@ -1,19 +1,13 @@
 //! Tests of the API's server-sent event stream.
 
 use std::fs;
-use std::io::BufRead as _;
-use std::io::BufReader;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::TcpStream;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::clock;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
 use serde_json::Value;
 
 use super::for_this_build;

@@ -3,18 +3,15 @@
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::clock;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, time_limit};
 use serde_json::Value;
 
 use super::fixture::EngineFixture;
 use super::for_this_build;
-use crate::cli::fixture::BINARY;
-use crate::cli::fixture::run_to_completion;
+use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::explain::check;
 use crate::observe::http;

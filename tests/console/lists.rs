@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;

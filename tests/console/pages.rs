@@ -1,18 +1,13 @@
 //! Tests of the console pages in a real browser.
 
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::TcpStream;
-use std::process::Child;
-use std::process::Command;
+use std::net::{Ipv4Addr, TcpStream};
+use std::process::{Child, Command};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{clock, free_port};
+use portolan_testkit::wait::{eventually, time_limit};
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -1,7 +1,6 @@
 //! Tests of the API's record list: search, owners and counts.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 

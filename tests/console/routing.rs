@@ -8,9 +8,7 @@ mod generate;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
@@ -18,11 +16,7 @@ use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use self::generate::MAX_FORWARDS;
-use self::generate::NAMES;
-use self::generate::RoutingCase;
-use self::generate::ZONES;
-use self::generate::generate;
+use self::generate::{MAX_FORWARDS, NAMES, RoutingCase, ZONES, generate};
 use super::fixture::EngineFixture;
 use super::lists::api_get;
 use crate::cli::fixture::run;

@@ -1,8 +1,6 @@
 //! Validates API responses against the schemas in `openapi.json`.
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
 
 /// An OpenAPI document, with a minimal validator for responses.

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::process::clock;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::median_limit;
+use portolan_testkit::wait::{eventually, median_limit};
 
 use super::for_this_build;
 use crate::observe::http;

@@ -1,19 +1,17 @@
 //! Tests of names that exist both locally and in public DNS, and of how `explain` reports them.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rcode, Rtype};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::fixture::EngineFixture;
 use super::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::observe::explain::await_explanation;
-use crate::observe::explain::{self};
+use crate::observe::explain::{
+    await_explanation, {self},
+};
 use crate::server::TestServer;
 
 const LOCAL: [u8; 4] = [192, 0, 2, 10];

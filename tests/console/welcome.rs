@@ -1,7 +1,6 @@
 //! Tests that a server without names explains how to add some.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 

@@ -4,14 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::files::succeed;
-use crate::support::needs;
-use crate::support::skip;
+use crate::support::{needs, skip};
 
 #[test]
 fn the_archive_has_a_binary_that_runs_checksums_and_a_list_of_crates() -> anyhow::Result<()> {

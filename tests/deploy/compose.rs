@@ -4,8 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::files::succeed;
-use super::files::with_extension;
+use super::files::{succeed, with_extension};
 use crate::support::needs;
 
 /// The variables that users must set, for all Compose files together.

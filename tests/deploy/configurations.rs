@@ -5,10 +5,8 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::files::deploy;
-use super::files::files_below;
-use crate::cli::fixture::BINARY;
-use crate::cli::fixture::run_to_completion;
+use super::files::{deploy, files_below};
+use crate::cli::fixture::{BINARY, run_to_completion};
 
 /// The environment variables that the deployments set for their servers.
 const ENVIRONMENT: [&str; 5] = [

@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
 use super::files::deploy;

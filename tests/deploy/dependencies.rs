@@ -2,8 +2,7 @@
 //! crates may depend on which. cargo-deny reads the same file for the checks that need the network:
 //! `just advisories`.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;

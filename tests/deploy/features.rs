@@ -1,8 +1,7 @@
 //! Checks that each dependency is compiled only once for all tests, because `workspace-hack`
 //! enables all its features.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use super::layers::members;

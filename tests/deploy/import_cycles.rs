@@ -5,8 +5,7 @@
 //! that it names. A module and its children are treated as a unit: a child's imports from its
 //! ancestors are ignored.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 

@@ -4,14 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use serde_json::Value;
-use serde_json::json;
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
 
-use super::files::deploy;
-use super::files::files_below;
-use super::files::succeed;
+use super::files::{deploy, files_below, succeed};
 use super::python;
 use super::python::items;
 use super::restricted::ensure_restricted;

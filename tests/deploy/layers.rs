@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The folders of `crates/`, lowest first. Nothing in the server may depend on `dev`.
 const GROUPS: [&str; 5] = ["base", "core", "plugins", "app", "dev"];

@@ -4,11 +4,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
-use super::files::deploy;
-use super::files::succeed;
+use super::files::{deploy, succeed};
 use crate::support::needs;
 
 fn read(path: &str) -> anyhow::Result<String> {

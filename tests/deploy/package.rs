@@ -3,23 +3,16 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::PemIdentity;
-use portolan_testkit::tls::TestAuthority;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::files::succeed;
-use crate::support::needs;
-use crate::support::needs_docker;
-use crate::support::needs_root;
-use crate::support::skip;
+use crate::support::{needs, needs_docker, needs_root, skip};
 
 /// The name of the image, which is kept for later runs.
 const IMAGE: &str = "portolan-test-debian:1";

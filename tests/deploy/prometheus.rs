@@ -6,8 +6,7 @@ use std::process::Command;
 use anyhow::ensure;
 
 use super::dashboard::ensure_documented;
-use super::files::deploy;
-use super::files::succeed;
+use super::files::{deploy, succeed};
 use crate::support::needs;
 
 #[test]

@@ -1,13 +1,11 @@
 //! Runs the Python helper scripts that parse formats for these tests.
 
-use std::io::Seek as _;
-use std::io::Write as _;
+use std::io::{Seek as _, Write as _};
 use std::process::Command;
 
 use serde_json::Value;
 
-use super::files::deploy;
-use super::files::succeed;
+use super::files::{deploy, succeed};
 use crate::support::skip;
 
 /// The directory into which `scripts/setup test` installs Python modules, relative to deploy/.

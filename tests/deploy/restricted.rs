@@ -3,10 +3,8 @@
 //! Fields are allowed by name, so a new field fails this check until it has been reviewed against
 //! the standard.
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use serde_json::Value;
-use serde_json::json;
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
 
 use super::python::items;
 

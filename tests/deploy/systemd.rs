@@ -3,11 +3,9 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
-use super::files::deploy;
-use super::files::succeed;
+use super::files::{deploy, succeed};
 use crate::support::needs;
 
 /// The highest acceptable score of `systemd-analyze security`, in tenths. Lower is better.

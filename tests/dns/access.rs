@@ -1,15 +1,12 @@
 //! `acl` and `tsig` apply to every name that a response reveals.
 
 use anyhow::ensure;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rcode, Rtype};
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::dig;
-use crate::support::needs;
+use crate::support::{dig, needs};
 
 const SECRET: &str = "10.6.6.6";
 

@@ -2,14 +2,9 @@
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use portolan_testkit::client::{DnsClient, Query};
 
-use super::answer::PROHIBITED;
-use super::answer::addresses;
-use super::answer::ede;
-use super::answer::ips;
-use super::answer::rcode;
+use super::answer::{PROHIBITED, addresses, ede, ips, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

@@ -2,13 +2,9 @@
 
 use std::net::IpAddr;
 
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::Record;
-use hickory_proto::rr::RecordType;
-use hickory_proto::rr::rdata::opt::EdnsCode;
-use hickory_proto::rr::rdata::opt::EdnsOption;
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
+use hickory_proto::rr::{RData, Record, RecordType};
 
 /// Extended error: the answer is older than its TTL.
 pub(super) const STALE_ANSWER: u16 = 3;

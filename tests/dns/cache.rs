@@ -4,21 +4,13 @@ use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_proto::Flags;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Flags, Rcode, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::upstream::{ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::eventually;
 
-use super::answer::STALE_ANSWER;
-use super::answer::addresses;
-use super::answer::ede;
-use super::answer::ips;
-use super::answer::rcode;
-use super::answer::soa;
+use super::answer::{STALE_ANSWER, addresses, ede, ips, rcode, soa};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

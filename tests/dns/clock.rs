@@ -2,26 +2,20 @@
 //! server's clock is controlled with libfaketime.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::TlsFront;
+use portolan_testkit::tls::{CertificateValidity, TlsFront};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
-use super::encrypted::NAME;
-use super::encrypted::TestCa;
+use super::answer::{addresses, ips, rcode};
+use super::encrypted::{NAME, TestCa};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::portolan;
-use crate::support::skip;
+use crate::support::{portolan, skip};
 
 /// A Corefile with a local name, a cache and an upstream, which logs every query.
 const COREFILE: &str = "\

@@ -24,10 +24,7 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use cases::QueryCase;
-use parsed::ParsedRecord;
-use parsed::ParsedResponse;
-use parsed::RecordContent;
-use parsed::TRUNCATED;
+use parsed::{ParsedRecord, ParsedResponse, RecordContent, TRUNCATED};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
 

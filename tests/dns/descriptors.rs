@@ -2,25 +2,17 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::net::{TcpStream, UdpSocket};
 use std::time::Duration;
 
 use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::Query;
-use hickory_proto::op::ResponseCode;
+use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{ProcessBuilder, clock, free_port, pause};
 use portolan_testkit::wait::eventually_within;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
+use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

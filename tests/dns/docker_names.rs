@@ -1,20 +1,14 @@
 //! Tests of how container names interact with the other stages of a server block.
 
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use hickory_proto::rr::{RData, RecordType};
+use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
-use super::answer::soa;
-use super::answer::types;
+use super::answer::{addresses, ips, rcode, soa, types};
 use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;

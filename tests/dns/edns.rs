@@ -1,16 +1,12 @@
 //! Tests of EDNS(0) handling (RFC 6891).
 
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::RecordType;
+use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::opt::EdnsCode;
+use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_testkit::client::Query;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::answer::option;
-use super::answer::options;
-use super::answer::rcode;
+use super::answer::{option, options, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

@@ -3,22 +3,15 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::Record;
-use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::{Record, RecordType};
+use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::process::clock;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::PemIdentity;
-use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
-use super::answer::NETWORK_ERROR;
-use super::answer::ede;
-use super::answer::rcode;
+use super::answer::{NETWORK_ERROR, ede, rcode};
 use super::knot::Knot;
 use super::unbound::Unbound;
 use super::upstream::ScriptedUpstream;

@@ -2,33 +2,23 @@
 //!
 //! Each test prints its measurements: `cargo nextest run timing_fault --no-capture`.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::LoadReport;
-use portolan_testkit::client::LoadResponse;
+use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{Signal, clock, pause};
 use portolan_testkit::tls::CertificateValidity;
 use portolan_testkit::wait::time_limit;
 
-use super::encrypted::NAME;
-use super::encrypted::TestCa;
+use super::encrypted::{NAME, TestCa};
 use super::knot::Knot;
-use super::unbound::Unbound;
-use super::unbound::corefile;
+use super::unbound::{Unbound, corefile};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 /// The query rate, in queries per second.
 const RATE: u32 = 50;

@@ -1,28 +1,20 @@
 //! Tests that memory use stays bounded, and popular names stay cached, under floods of unique
 //! names, connections and large answers.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rtype;
-use portolan_testkit::client::Query;
-use portolan_testkit::client::stream_from;
-use portolan_testkit::process::allow_open_files;
-use portolan_testkit::process::clock;
+use portolan_testkit::client::{Query, stream_from};
+use portolan_testkit::process::{allow_open_files, clock};
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::answer::addresses;
-use super::answer::ips;
+use super::answer::{addresses, ips};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

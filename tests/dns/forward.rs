@@ -1,9 +1,7 @@
 //! Tests of the `forward` directive with healthy and failing upstreams.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
@@ -11,24 +9,14 @@ use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, free_port, pause};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::median_limit;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, median_limit, time_limit};
 
-use super::answer::NO_REACHABLE_AUTHORITY;
-use super::answer::addresses;
-use super::answer::ede;
-use super::answer::ips;
-use super::answer::rcode;
+use super::answer::{NO_REACHABLE_AUTHORITY, addresses, ede, ips, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::portolan;
+use crate::support::{needs, needs_root, portolan};
 
 /// Starts a server that answers `local.test` itself and forwards other names.
 fn server(upstreams: &[SocketAddr]) -> anyhow::Result<TestServer> {

@@ -1,25 +1,17 @@
 //! Tests of forwarding loops, in which an upstream sends queries back to the server.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{ProcessBuilder, clock, free_port, pause};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
-use super::upstream::ScriptedUpstream;
-use super::upstream::after;
+use super::answer::{addresses, ips, rcode};
+use super::upstream::{ScriptedUpstream, after};
 use crate::server::TestServer;
 use crate::support::needs;
 

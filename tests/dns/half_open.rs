@@ -1,35 +1,22 @@
 //! Tests of upstreams that accept connections but send nothing, or only part of a response.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::thread;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::Query;
+use portolan_testkit::client::{LoadGenerator, LoadPlan, Query};
 use portolan_testkit::process::clock;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::TlsFront;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::tls::{CertificateValidity, TlsFront};
+use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::time_limit;
 use tokio::runtime::Runtime;
 
-use super::answer::NETWORK_ERROR;
-use super::answer::NO_REACHABLE_AUTHORITY;
-use super::answer::ede;
-use super::answer::rcode;
-use super::encrypted::NAME;
-use super::encrypted::TestCa;
-use super::faults::expect_one_address;
-use super::faults::print_report;
+use super::answer::{NETWORK_ERROR, NO_REACHABLE_AUTHORITY, ede, rcode};
+use super::encrypted::{NAME, TestCa};
+use super::faults::{expect_one_address, print_report};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

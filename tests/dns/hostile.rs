@@ -1,32 +1,20 @@
 //! Tests of an upstream that sends forged, malformed or excessive responses before the real one,
 //! which must still reach the client.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::Query;
+use portolan_proto::{Name, Rcode, Rtype};
+use portolan_testkit::client::{LoadGenerator, LoadPlan, Query};
 use portolan_testkit::process::clock;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
-use portolan_testkit::wait::median_limit;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
+use portolan_testkit::wait::{median_limit, time_limit};
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
-use super::faults::expect_one_address;
-use super::faults::print_report;
-use super::upstream::ScriptedUpstream;
-use super::upstream::after;
+use super::answer::{addresses, ips, rcode};
+use super::faults::{expect_one_address, print_report};
+use super::upstream::{ScriptedUpstream, after};
 use crate::server::TestServer;
 
 /// The number of forged responses that precede the real one.

@@ -5,16 +5,11 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::eventually;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
-use super::answer::soa;
-use super::answer::types;
+use super::answer::{addresses, ips, rcode, soa, types};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

@@ -6,25 +6,15 @@ use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use portolan_proto::Rtype;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::LoadReport;
-use portolan_testkit::client::LoadResponse;
-use portolan_testkit::netns::CapturedPacket;
-use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::netns::PacketAction;
-use portolan_testkit::netns::PacketImpairment;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
+use portolan_testkit::netns::{CapturedPacket, NetworkNamespace, PacketAction, PacketImpairment};
+use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder, UpstreamAction};
 use portolan_testkit::wait::time_limit;
 
 use super::faults::print_report;
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::skip;
+use crate::support::{needs, needs_root, skip};
 
 const QUERY_COUNT: usize = 400;
 

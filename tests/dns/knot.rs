@@ -1,15 +1,11 @@
 //! A Knot DNS fixture, used as a real authoritative upstream.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context as _;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
 use portolan_testkit::wait::eventually;
 
 /// A running Knot DNS server. By default it serves the unsigned zone `ilude.com` and the signed

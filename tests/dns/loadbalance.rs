@@ -8,8 +8,7 @@ use portolan_proto::Rtype;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::answer::addresses;
-use super::answer::ips;
+use super::answer::{addresses, ips};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 use crate::support::portolan;

@@ -1,18 +1,14 @@
 //! Tests that on a multihomed host the response comes from the address that was queried (RFC 5625
 //! §5).
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::wait::eventually;
 
-use super::answer::addresses;
-use super::answer::ips;
+use super::answer::{addresses, ips};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

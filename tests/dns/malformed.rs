@@ -8,12 +8,10 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::RecordType;
+use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_testkit::client::Query;
 
-use super::answer::rcode;
-use super::answer::types;
+use super::answer::{rcode, types};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

@@ -1,13 +1,10 @@
 //! A BIND fixture, used as a second real resolver in front of Knot DNS.
 
 use std::fmt::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::Context as _;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 
 /// A running BIND `named` that serves UDP and TCP.
 #[derive(Debug)]

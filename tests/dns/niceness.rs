@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 use portolan_testkit::wait::eventually;
 
 use crate::server::TestServer;

@@ -4,18 +4,14 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::RecordType;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use hickory_proto::rr::{DNSClass, RecordType};
+use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::process::clock;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::time_limit;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
+use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 use crate::support::portolan;

@@ -2,14 +2,11 @@
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
+use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 use crate::support::portolan;

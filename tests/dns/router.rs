@@ -1,24 +1,17 @@
 //! Tests with a real dnsmasq in the role of a home router that forwards to the server.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port, pause};
 use portolan_testkit::wait::eventually;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
-use super::docker_names::await_name;
-use super::docker_names::container;
+use super::answer::{addresses, ips, rcode};
+use super::docker_names::{await_name, container};
 use super::knot::Knot;
 use super::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;

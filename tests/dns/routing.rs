@@ -4,9 +4,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::wait::eventually;
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
+use super::answer::{addresses, ips, rcode};
 use crate::server::TestServer;
 
 /// Returns a server block for `key` that resolves only `name`, to 192.0.2.`last`.

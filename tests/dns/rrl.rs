@@ -1,13 +1,10 @@
 //! Response rate limiting and cookies, in a network namespace whose only interface is loopback.
 
 use std::collections::BTreeMap;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
@@ -15,12 +12,9 @@ use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::wait::eventually;
 
 use super::upstream::ScriptedUpstream;
-use crate::problems::await_cleared;
-use crate::problems::await_raised;
+use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
-use crate::support::dig;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{dig, needs, needs_root};
 
 const REMOTE: &str = "203.0.113.7";
 const NEIGHBOR: &str = "203.0.113.8";

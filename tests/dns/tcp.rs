@@ -1,21 +1,17 @@
 //! TCP: pipelining, framing, answers out of order (RFC 7766).
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Shutdown;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
+use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::ReplyBuilder;
 
 use super::answer::rcode;
-use super::upstream::ScriptedUpstream;
-use super::upstream::after;
+use super::upstream::{ScriptedUpstream, after};
 use crate::server::TestServer;
 
 /// Starts a server that answers `local.test` itself and forwards other names over UDP to an

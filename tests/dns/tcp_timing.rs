@@ -1,25 +1,18 @@
 //! Tests of TCP idle timeouts and of the effect of many open connections.
 
-use std::io::ErrorKind;
-use std::io::Read as _;
-use std::io::Write as _;
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::allow_open_files;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{allow_open_files, clock, pause};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::median_limit;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{TEST_TIMEOUT, median_limit, time_limit};
 
 use super::answer::rcode;
-use super::upstream::ScriptedUpstream;
-use super::upstream::after;
+use super::upstream::{ScriptedUpstream, after};
 use crate::server::TestServer;
 
 /// A Corefile with one hosts file and no upstream.

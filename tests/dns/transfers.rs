@@ -9,32 +9,22 @@ mod versions;
 use std::fmt::Write as _;
 use std::fs;
 use std::net::UdpSocket;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use peer::PeerKind;
-use peer::SECRET;
-use peer::free_address;
+use peer::{PeerKind, SECRET, free_address};
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{Signal, clock, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
 
 use super::answer::rcode;
 use crate::observe::http::get;
 use crate::server::TestServer;
-use crate::support::dig;
-use crate::support::needs;
-use crate::support::portolan;
+use crate::support::{dig, needs, portolan};
 
 /// The SOA, NS and glue records that start each zone file.
 const ZONE_HEADER: &str =

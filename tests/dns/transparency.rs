@@ -1,15 +1,10 @@
 //! Tests that the responses of a real upstream are relayed unchanged (RFC 5625, RFC 3597).
 
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::Record;
-use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::{DNSClass, Record, RecordType};
+use portolan_testkit::client::{DnsClient, Query};
 
-use super::answer::rcode;
-use super::answer::types;
+use super::answer::{rcode, types};
 use super::knot::Knot;
 use super::unbound::Unbound;
 use crate::server::TestServer;

@@ -5,13 +5,11 @@ use std::fmt::Write as _;
 
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use portolan_testkit::client::Query;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::answer::addresses;
-use super::answer::ips;
+use super::answer::{addresses, ips};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

@@ -1,18 +1,15 @@
 //! Forwarded answers about names that may soon be local have a short TTL.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Rcode, Rtype};
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::eventually;
 
 use super::upstream::ScriptedUpstream;
-use crate::console::fixture::EngineFixture;
-use crate::console::fixture::member;
+use crate::console::fixture::{EngineFixture, member};
 use crate::server::TestServer;
 
 const PROPERTIES: &str = "negative_ttl 20\nfallthrough";

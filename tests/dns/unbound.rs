@@ -1,17 +1,12 @@
 //! An Unbound fixture, used as a real resolver that supports UDP, TCP, TLS and HTTPS.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use anyhow::Context as _;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::wait::eventually;
 

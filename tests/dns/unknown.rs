@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use portolan_testkit::client::{DnsClient, Query};
 
-use super::answer::rcode;
-use super::answer::soa;
+use super::answer::{rcode, soa};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
 

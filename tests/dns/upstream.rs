@@ -5,10 +5,7 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use portolan_proto::Rtype;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::runtime::Runtime;
 
 /// A fake upstream with its own Tokio runtime, for use in synchronous tests.

@@ -2,10 +2,8 @@
 
 use std::net::IpAddr;
 
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
 
 use super::answer::rcode;

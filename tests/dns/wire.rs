@@ -6,27 +6,17 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::netns::CapturedPacket;
-use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::netns::PacketCapture;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::PemIdentity;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::netns::{CapturedPacket, NetworkNamespace, PacketCapture};
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity};
+use portolan_testkit::wait::{eventually, time_limit};
 
-use super::answer::NETWORK_ERROR;
-use super::answer::ede;
-use super::answer::rcode;
-use super::encrypted::NAME;
-use super::encrypted::TestCa;
-use super::unbound::Unbound;
-use super::unbound::corefile;
+use super::answer::{NETWORK_ERROR, ede, rcode};
+use super::encrypted::{NAME, TestCa};
+use super::unbound::{Unbound, corefile};
 use super::upstream::ScriptedUpstream;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 /// A unique label to search for in captured packets.
 const SECRET: &str = "betelgeuse";

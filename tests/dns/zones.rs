@@ -7,29 +7,20 @@ mod nsec3;
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use anyhow::{Context as _, ensure};
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::{RData, RecordType};
 use nix::sys::signal::Signal;
 use portolan_testkit::client::Query;
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, free_port, pause};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, time_limit};
 
-use super::answer::addresses;
-use super::answer::ips;
-use super::answer::rcode;
+use super::answer::{addresses, ips, rcode};
 use super::upstream::ScriptedUpstream;
 use crate::observe::http::get;
 use crate::server::TestServer;

@@ -4,26 +4,19 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::netns;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::clock;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, time_limit};
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
-use super::fake::FakeEngine;
-use super::fake::container;
-use super::server::addresses;
-use super::server::launch_server;
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::portolan;
-use crate::support::skip;
+use super::fake::{FakeEngine, container};
+use super::server::{addresses, launch_server};
+use crate::support::{needs, needs_root, portolan, skip};
 
 /// A Corefile without `host_ip`, whose upstream is a closed port.
 const COREFILE: &str = "\

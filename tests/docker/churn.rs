@@ -1,27 +1,17 @@
 //! Tests of frequent container changes under a high query load.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::time::Duration;
-use std::time::Instant;
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::LoadReport;
-use portolan_testkit::client::LoadResponse;
+use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::docker::EngineControl;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
 use tempfile::TempDir;
 
-use super::fake::FakeEngine;
-use super::fake::container;
+use super::fake::{FakeEngine, container};
 use super::restart::points_to_host;
 use super::server::start_server;
 

@@ -3,20 +3,16 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::upstream::ReplyBuilder;
 use portolan_testkit::wait::time_limit;
 
 use super::engine::DockerEngine;
-use super::server::HOST_IP;
-use super::server::addresses;
-use super::server::start_server;
+use super::server::{HOST_IP, addresses, start_server};
 use crate::dns::router::DnsmasqRouter;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::support::needs;

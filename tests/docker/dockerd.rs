@@ -10,26 +10,19 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::fs::File;
-use std::io::Read as _;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use tempfile::TempDir;
 
 use super::engine::DockerEngine;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 /// A private `dockerd` process. Dropping it removes its containers, processes and mounts.
 #[derive(Debug)]

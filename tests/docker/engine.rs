@@ -3,19 +3,14 @@
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::needs;
-use crate::support::needs_docker;
+use crate::support::{needs, needs_docker};
 
 /// The image of all test containers. It contains only busybox, which is also `/bin/sh`.
 pub(crate) const IMAGE: &str = "portolan-test:1";

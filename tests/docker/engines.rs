@@ -1,13 +1,11 @@
 //! Tests with several engines under one server, and with a very busy engine.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::fake::FakeEngine;
-use super::fake::container;
+use super::fake::{FakeEngine, container};
 use super::server::start_server;
 
 /// A Corefile with no linger time and NXDOMAIN for unknown names.

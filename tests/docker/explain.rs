@@ -2,12 +2,9 @@
 
 use anyhow::ensure;
 
-use super::engine::DockerEngine;
-use super::engine::TestContainer;
-use super::engine::names_label;
+use super::engine::{DockerEngine, TestContainer, names_label};
 use super::server::launch_server;
-use crate::observe::explain::await_explanation;
-use crate::observe::explain::fetch_explanation;
+use crate::observe::explain::{await_explanation, fetch_explanation};
 use crate::server::TestServer;
 use crate::support::portolan;
 

@@ -2,10 +2,7 @@
 
 use std::path::Path;
 
-use portolan_testkit::docker::EngineControl;
-use portolan_testkit::docker::EngineRequest;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::docker::{EngineControl, EngineRequest, FakeContainer, FakeDocker};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 

@@ -6,9 +6,7 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::wait::eventually;
 
-use super::engine::DockerEngine;
-use super::engine::TestContainer;
-use super::engine::names_label;
+use super::engine::{DockerEngine, TestContainer, names_label};
 use super::server::start_server;
 
 /// A Corefile that serves only healthy containers and returns NXDOMAIN for other names.

@@ -3,13 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
 use super::engine::DockerEngine;
 use super::project::ComposeProject;
-use super::server::HOST_IP;
-use super::server::start_server;
+use super::server::{HOST_IP, start_server};
 
 /// The base Corefile. The linger time is long because Compose recreates containers slowly on a busy
 /// machine.

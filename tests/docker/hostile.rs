@@ -2,8 +2,7 @@
 
 use std::fmt::Write as _;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually;
 
 use super::engine::DockerEngine;

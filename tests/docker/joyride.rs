@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::Record;
-use hickory_proto::rr::RecordType;
+use hickory_proto::rr::{RData, Record, RecordType};
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::ProcessBuilder;
@@ -16,11 +14,8 @@ use tempfile::TempDir;
 use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::machine::ensure_silence;
-use super::server::HOST_IP;
-use super::server::ensure_no_data;
-use super::server::launch_server;
-use crate::support::needs;
-use crate::support::portolan;
+use super::server::{HOST_IP, ensure_no_data, launch_server};
+use crate::support::{needs, portolan};
 
 /// Joyride's default Corefile with other ports and paths.
 const COREFILE: &str = "\

@@ -1,18 +1,11 @@
 //! Tests of the syntax and options of container labels.
 
 use anyhow::ensure;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use hickory_proto::rr::{RData, RecordType};
 
-use super::engine::DockerEngine;
-use super::engine::names_label;
-use super::server::HOST_IP;
-use super::server::addresses;
-use super::server::ensure_no_data;
-use super::server::ips;
-use super::server::start_server;
-use super::upstream::OUTSIDE;
-use super::upstream::PublicUpstream;
+use super::engine::{DockerEngine, names_label};
+use super::server::{HOST_IP, addresses, ensure_no_data, ips, start_server};
+use super::upstream::{OUTSIDE, PublicUpstream};
 use crate::server::TestServer;
 
 /// A Corefile that forwards unknown names.

@@ -1,30 +1,21 @@
 //! Measures the latency from a Docker event to the changed DNS answer.
 
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::median_limit;
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{TEST_TIMEOUT, median_limit};
 
-use super::engine::DockerEngine;
-use super::engine::names_label;
-use super::engine::wall_clock;
+use super::engine::{DockerEngine, names_label, wall_clock};
 use super::names;
 use super::network::DockerNetwork;
-use super::server::HOST_IP;
-use super::server::addresses;
-use super::server::start_server;
+use super::server::{HOST_IP, addresses, start_server};
 
 /// A Corefile with no linger time and NXDOMAIN for unknown names, so that every query is answered
 /// immediately.

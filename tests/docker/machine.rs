@@ -3,22 +3,17 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
-use std::process::Command;
-use std::process::Output;
+use std::process::{Command, Output};
 use std::sync::Arc;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::netns;
-use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::netns::VirtualNetwork;
+use portolan_testkit::netns::{NetworkNamespace, VirtualNetwork};
 use portolan_testkit::wait::eventually;
 
 use super::dockerd::Dockerd;
 use super::engine::DockerEngine;
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::skip;
+use crate::support::{needs, needs_root, skip};
 
 /// A simulated Docker host: a network namespace with its own engine.
 #[derive(Debug)]

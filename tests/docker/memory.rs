@@ -6,17 +6,14 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::clock;
 use portolan_testkit::wait::time_limit;
 use tempfile::TempDir;
 
-use super::fake::FakeEngine;
-use super::fake::container;
-use super::server::HOST_IP;
-use super::server::start_server;
+use super::fake::{FakeEngine, container};
+use super::server::{HOST_IP, start_server};
 
 /// A Corefile with the directives of a typical server.
 const COREFILE: &str = "\

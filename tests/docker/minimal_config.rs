@@ -8,15 +8,9 @@ use hickory_proto::rr::RecordType;
 use portolan_testkit::process::clock;
 use portolan_testkit::wait::time_limit;
 
-use super::engine::DockerEngine;
-use super::engine::TestContainer;
-use super::server::HOST_IP;
-use super::server::addresses;
-use super::server::ensure_no_data;
-use super::server::start_server;
-use super::upstream::OUTSIDE;
-use super::upstream::PublicUpstream;
-use super::upstream::WWW;
+use super::engine::{DockerEngine, TestContainer};
+use super::server::{HOST_IP, addresses, ensure_no_data, start_server};
+use super::upstream::{OUTSIDE, PublicUpstream, WWW};
 use crate::server::TestServer;
 
 /// The Corefile, with placeholders for the ports and the upstream.

@@ -2,26 +2,19 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{free_port, pause};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::engine::DockerEngine;
-use super::engine::names_label;
-use super::engine::test_label;
+use super::engine::{DockerEngine, names_label, test_label};
 use super::fake::FakeEngine;
 use super::network::DockerNetwork;
 use super::project::ComposeProject;
-use super::server::HOST_IP;
-use super::server::ensure_no_data;
-use super::server::launch_server;
-use super::server::start_server;
+use super::server::{HOST_IP, ensure_no_data, launch_server, start_server};
 use crate::server::TestServer;
 use crate::support::portolan;
 

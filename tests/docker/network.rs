@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use super::engine::DockerEngine;
-use super::engine::IMAGE;
-use super::engine::test_label;
+use super::engine::{DockerEngine, IMAGE, test_label};
 
 /// A Docker network that is removed on drop.
 #[derive(Debug)]

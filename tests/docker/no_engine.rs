@@ -9,12 +9,9 @@ use portolan_testkit::process::pause;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::fake::FakeEngine;
-use super::fake::container;
-use super::server::addresses;
-use super::server::launch_server;
-use super::upstream::OUTSIDE;
-use super::upstream::PublicUpstream;
+use super::fake::{FakeEngine, container};
+use super::server::{addresses, launch_server};
+use super::upstream::{OUTSIDE, PublicUpstream};
 use crate::server::TestServer;
 use crate::support::portolan;
 

@@ -2,22 +2,15 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::client::{LoadGenerator, LoadPlan};
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{eventually, time_limit};
 use tempfile::TempDir;
 
-use super::dockerd::Dockerd;
-use super::dockerd::signal;
-use super::engine::TestContainer;
-use super::engine::names_label;
-use super::engine::wall_clock;
+use super::dockerd::{Dockerd, signal};
+use super::engine::{TestContainer, names_label, wall_clock};
 use super::fake::FakeEngine;
 use super::latency::NamePoller;
 use super::restart::points_to_host;

@@ -10,12 +10,9 @@ use tempfile::TempDir;
 use super::engine::DockerEngine;
 use super::fake::FakeEngine;
 use super::names::start;
-use super::network::DockerNetwork;
-use super::network::NetworkedContainer;
-use super::server::HOST_IP;
-use super::server::start_server;
-use crate::support::needs;
-use crate::support::needs_root;
+use super::network::{DockerNetwork, NetworkedContainer};
+use super::server::{HOST_IP, start_server};
+use crate::support::{needs, needs_root};
 
 #[test]
 fn names_can_point_to_the_own_address_of_a_container() -> anyhow::Result<()> {

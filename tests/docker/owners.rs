@@ -8,10 +8,8 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::pause;
 
-use super::engine::DockerEngine;
-use super::engine::names_label;
-use super::server::addresses;
-use super::server::start_server;
+use super::engine::{DockerEngine, names_label};
+use super::server::{addresses, start_server};
 
 /// A Corefile with a linger time of one second and NXDOMAIN for unknown names.
 const COREFILE: &str = "\

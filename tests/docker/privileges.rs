@@ -2,27 +2,21 @@
 
 use std::fs;
 use std::fs::Permissions;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::os::unix::fs::MetadataExt as _;
-use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::fs::chown;
+use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::{Signal, TestProcess};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::fake::FakeEngine;
 use super::server::addresses;
-use crate::support::needs_root;
-use crate::support::portolan;
+use crate::support::{needs_root, portolan};
 
 /// The initial listening address: a loopback address that no other test uses, with a privileged
 /// port.

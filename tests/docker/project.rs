@@ -6,9 +6,7 @@ use anyhow::ensure;
 use portolan_testkit::process::free_port;
 use tempfile::TempDir;
 
-use super::engine::DockerEngine;
-use super::engine::IMAGE;
-use super::engine::test_label;
+use super::engine::{DockerEngine, IMAGE, test_label};
 use crate::support::needs;
 
 /// The override that replaces each service with an idle container.

@@ -1,15 +1,11 @@
 //! Tests with the engine behind a read-only socket proxy, as in `deploy/compose/socket-proxy.yml`.
 
 use std::fs;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::Child;
-use std::process::Command;
+use std::process::{Child, Command};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;

@@ -5,13 +5,11 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::wait::eventually;
 
-use super::engine::DockerEngine;
-use super::engine::IMAGE;
+use super::engine::{DockerEngine, IMAGE};
 use super::machine::SimulatedLan;
 use crate::support::portolan;
 

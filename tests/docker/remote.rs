@@ -2,10 +2,8 @@
 
 use std::fs;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::TestAuthority;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use tempfile::TempDir;
 
 use super::machine::SimulatedLan;

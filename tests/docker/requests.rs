@@ -6,12 +6,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{ProcessBuilder, pause};
 use tempfile::TempDir;
 
-use super::fake::FakeEngine;
-use super::fake::container;
+use super::fake::{FakeEngine, container};
 use super::server::launch_server;
 use crate::support::portolan;
 

@@ -4,15 +4,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::LoadResponse;
+use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadResponse};
 use portolan_testkit::process::pause;
 
-use super::engine::DockerEngine;
-use super::engine::TestContainer;
-use super::server::HOST_IP;
-use super::server::start_server;
+use super::engine::{DockerEngine, TestContainer};
+use super::server::{HOST_IP, start_server};
 use super::upstream::PublicUpstream;
 
 /// A Corefile that forwards unknown names, which then resolve to a different address.

@@ -1,36 +1,22 @@
 //! Tests with dnsmasq in front of the server, as on an EdgeRouter. Every name must resolve while
 //! containers restart.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::LoadReport;
-use portolan_testkit::client::LoadResponse;
+use portolan_proto::{Rcode, Rtype};
+use portolan_testkit::client::{LoadGenerator, LoadPlan, LoadReport, LoadResponse};
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 
-use super::engine::DockerEngine;
-use super::engine::TestContainer;
-use super::server::HOST_IP;
-use super::server::launch_server;
+use super::engine::{DockerEngine, TestContainer};
+use super::server::{HOST_IP, launch_server};
 use crate::dns::router::DnsmasqRouter;
-use crate::support::needs;
-use crate::support::portolan;
+use crate::support::{needs, portolan};
 
 /// A Corefile that forwards all names other than those of containers.
 const FORWARDS: &str = "\

@@ -1,20 +1,15 @@
 //! Helpers that start a server for this test's containers and check its answers.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use anyhow::{Context as _, ensure};
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::wait::eventually;
 
 use super::engine::names_label;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
+use crate::server::{ServerPorts, TestServer};
 use crate::support::portolan;
 
 /// The default address of container names.

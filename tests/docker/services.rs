@@ -3,15 +3,13 @@
 use std::net::TcpListener;
 
 use anyhow::ensure;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeService;
+use portolan_testkit::docker::{FakeContainer, FakeService};
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 
 use super::fake::FakeEngine;
 use super::server::start_server;
-use crate::observe::explain::await_explanation;
-use crate::observe::explain::fetch_explanation;
+use crate::observe::explain::{await_explanation, fetch_explanation};
 use crate::observe::http::get;
 use crate::publish::mock::MockProviders;
 use crate::server::TestServer;

@@ -4,25 +4,17 @@ use std::net::IpAddr;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, time_limit};
 use tempfile::TempDir;
 
-use super::engine::DockerEngine;
-use super::engine::wall_clock;
-use super::fake::FakeEngine;
-use super::fake::container;
+use super::engine::{DockerEngine, wall_clock};
+use super::fake::{FakeEngine, container};
 use super::latency::NamePoller;
-use super::server::HOST_IP;
-use super::server::addresses;
-use super::server::launch_server;
-use super::server::spawn_server;
-use super::server::start_server;
+use super::server::{HOST_IP, addresses, launch_server, spawn_server, start_server};
 use super::upstream::PublicUpstream;
 use crate::support::portolan;
 

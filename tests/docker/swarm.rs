@@ -2,16 +2,13 @@
 
 use std::env;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::engine::IMAGE;
-use super::machine::SimulatedHost;
-use super::machine::SimulatedLan;
+use super::machine::{SimulatedHost, SimulatedLan};
 use super::requests::OLD_SERVER;
 use crate::support::portolan;
 

@@ -4,25 +4,21 @@
 //! Each `sh` block starts with a comment that names its hosts. A `txt` block after it holds lines
 //! that the commands must print, and such commands are repeated until they do.
 
-use std::fs::File;
-use std::fs::{self};
+use std::fs::{
+    File, {self},
+};
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
-use nix::sys::signal::Signal;
-use nix::sys::signal::killpg;
+use anyhow::{Context as _, bail, ensure};
+use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::machine::SimulatedHost;
-use super::machine::SimulatedLan;
+use super::machine::{SimulatedHost, SimulatedLan};
 use crate::cli::fixture::BINARY;
 use crate::support::needs;
 

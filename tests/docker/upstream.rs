@@ -1,12 +1,9 @@
 //! A fake upstream that stands in for public DNS.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use portolan_proto::Rtype;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder};
 use tokio::runtime::Runtime;
 
 /// The upstream's default address. An answer that contains it was forwarded.

@@ -1,36 +1,25 @@
 //! Tests of certificate selection and renewal.
 
-use std::fs;
 use std::fs::Permissions;
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::PemIdentity;
-use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::process::{Signal, clock};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 use portolan_testkit::wait::time_limit;
 use serde_json::json;
 
-use super::fixture::ADDRESS;
-use super::fixture::EncryptedFixture;
-use super::fixture::NAME;
-use super::fixture::TLS;
-use super::fixture::WEB;
-use super::fixture::encrypt;
-use super::fixture::ensure_contains;
-use super::fixture::ensure_resolves;
+use super::fixture::{
+    ADDRESS, EncryptedFixture, NAME, TLS, WEB, encrypt, ensure_contains, ensure_resolves,
+};
 use crate::cli::fixture::run;
 use crate::observe::http;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 #[test]
 fn timing_a_certificate_is_renewed_under_load_without_a_failed_query() -> anyhow::Result<()> {

@@ -3,26 +3,14 @@
 use std::fs;
 use std::net::TcpListener;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::free_port;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually_within;
-use serde_json::Value;
-use serde_json::json;
+use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually_within};
+use serde_json::{Value, json};
 
-use super::fixture::ADDRESS;
-use super::fixture::EncryptedFixture;
-use super::fixture::NAME;
-use super::fixture::WEB;
-use super::fixture::await_port;
-use super::fixture::ensure_contains;
-use super::fixture::local;
-use crate::support::dig;
-use crate::support::needs;
-use crate::support::needs_root;
+use super::fixture::{ADDRESS, EncryptedFixture, NAME, WEB, await_port, ensure_contains, local};
+use crate::support::{dig, needs, needs_root};
 
 #[test]
 fn kdig_queries_over_each_transport_and_the_log_names_it() -> anyhow::Result<()> {

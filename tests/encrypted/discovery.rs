@@ -5,13 +5,8 @@ use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::upstream::FakeUpstream;
 use tokio::runtime::Runtime;
 
-use super::fixture::EncryptedFixture;
-use super::fixture::NAME;
-use super::fixture::TLS;
-use super::fixture::WEB;
-use super::fixture::ensure_contains;
-use crate::support::dig;
-use crate::support::needs;
+use super::fixture::{EncryptedFixture, NAME, TLS, WEB, ensure_contains};
+use crate::support::{dig, needs};
 
 /// The section counts that dig prints for NODATA.
 const NODATA: &str = "ANSWER: 0, AUTHORITY: 1";

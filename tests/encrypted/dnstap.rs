@@ -1,20 +1,12 @@
 //! Tests of dnstap output, read with `fstrm_capture` and `dnstap-read`.
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::wait::eventually;
 use tokio::runtime::Runtime;
 
-use super::fixture::ADDRESS;
-use super::fixture::EncryptedFixture;
-use super::fixture::WEB;
-use super::fixture::ensure_contains;
-use super::fixture::ensure_resolves;
-use super::fixture::tcp;
+use super::fixture::{ADDRESS, EncryptedFixture, WEB, ensure_contains, ensure_resolves, tcp};
 use crate::cli::fixture::run;
 use crate::support::needs;
 

@@ -1,34 +1,23 @@
 //! A server with every kind of listener and one container, and helpers to query it.
 
 use std::fs;
-use std::io::Read;
-use std::io::Write;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::PemIdentity;
-use portolan_testkit::tls::TestAuthority;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::ClientConnection;
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::StreamOwned;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;

@@ -1,8 +1,7 @@
 //! Tests of DNS over HTTPS.
 
 use std::fs;
-use std::io::Read as _;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -10,23 +9,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hickory_proto::op::Message;
 use portolan_proto::Rcode;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::process::{Signal, clock};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 use portolan_testkit::wait::time_limit;
 use tokio::runtime::Runtime;
 
-use super::fixture::ADDRESS;
-use super::fixture::EncryptedFixture;
-use super::fixture::NAME;
-use super::fixture::TlsClientStream;
-use super::fixture::WEB;
-use super::fixture::encrypt;
-use super::fixture::ensure_contains;
-use super::fixture::ensure_resolves;
-use super::fixture::query;
-use super::fixture::tcp;
+use super::fixture::{
+    ADDRESS, EncryptedFixture, NAME, TlsClientStream, WEB, encrypt, ensure_contains,
+    ensure_resolves, query, tcp,
+};
 use crate::support::needs;
 
 /// The curl arguments that POST the file `query`.

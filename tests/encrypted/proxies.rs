@@ -3,31 +3,19 @@
 use std::fs;
 use std::io::Write as _;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::Message;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, free_port};
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::wait::eventually;
 use tokio::net::UdpSocket;
 use tokio::runtime::Runtime;
 
-use super::fixture::ADDRESS;
-use super::fixture::EncryptedFixture;
-use super::fixture::NAME;
-use super::fixture::WEB;
-use super::fixture::await_port;
-use super::fixture::encrypt;
-use super::fixture::ensure_contains;
-use super::fixture::ensure_resolves;
-use super::fixture::framed;
-use super::fixture::local;
-use super::fixture::query;
-use super::fixture::receive;
-use super::fixture::tcp;
-use super::https;
-use super::quic;
+use super::fixture::{
+    ADDRESS, EncryptedFixture, NAME, WEB, await_port, encrypt, ensure_contains, ensure_resolves,
+    framed, local, query, receive, tcp,
+};
+use super::{https, quic};
 use crate::support::needs;
 
 /// Directives that trust a local proxy and answer [`WHO`] with the client's address.

@@ -3,30 +3,19 @@
 use std::process::Command;
 use std::sync::Arc;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
 use portolan_testkit::process::Signal;
 use portolan_testkit::tls::TestAuthority;
 use portolan_testkit::wait::eventually;
-use quinn::ClientConfig;
-use quinn::Connection;
-use quinn::ConnectionError;
-use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
+use quinn::{ClientConfig, Connection, ConnectionError, Endpoint};
 use tokio::runtime::Runtime;
 
-use super::fixture::ADDRESS;
-use super::fixture::EncryptedFixture;
-use super::fixture::NAME;
-use super::fixture::TLS;
-use super::fixture::WEB;
-use super::fixture::ensure_contains;
-use super::fixture::framed;
-use super::fixture::local;
-use super::fixture::query;
-use super::fixture::receive;
+use super::fixture::{
+    ADDRESS, EncryptedFixture, NAME, TLS, WEB, ensure_contains, framed, local, query, receive,
+};
 use crate::server::TestServer;
 use crate::support::needs;
 

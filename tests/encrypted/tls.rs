@@ -1,43 +1,24 @@
 //! Tests of DNS over TLS and of behavior that all encrypted listeners share.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::ErrorKind;
-use std::io::Read as _;
-use std::io::Write as _;
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 use portolan_testkit::client::stream_from;
-use portolan_testkit::process::allow_open_files;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{allow_open_files, clock, free_port, pause};
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::median_limit;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, median_limit, time_limit};
 use tokio::runtime::Runtime;
 use tokio_rustls::rustls::HandshakeKind;
 
-use super::fixture::ADDRESS;
-use super::fixture::EncryptedFixture;
-use super::fixture::NAME;
-use super::fixture::TlsClientStream;
-use super::fixture::WEB;
-use super::fixture::encrypt;
-use super::fixture::ensure_contains;
-use super::fixture::ensure_resolves;
-use super::fixture::framed;
-use super::fixture::local;
-use super::fixture::query;
-use super::fixture::receive;
-use super::fixture::tcp;
+use super::fixture::{
+    ADDRESS, EncryptedFixture, NAME, TlsClientStream, WEB, encrypt, ensure_contains,
+    ensure_resolves, framed, local, query, receive, tcp,
+};
 use crate::server::TestServer;
 use crate::support::needs;
 

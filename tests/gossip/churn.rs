@@ -3,16 +3,11 @@
 
 use std::time::Duration;
 
-use portolan_testkit::cluster::ContainerChurn;
-use portolan_testkit::cluster::DurationSeries;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::{ContainerChurn, DurationSeries, TestCluster};
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::FULL_EXCHANGE_WAIT;
-use super::fixture::on_hosts;
-use super::fixture::on_loopback;
-use super::fixture::report;
+use super::fixture::{FULL_EXCHANGE_WAIT, on_hosts, on_loopback, report};
 
 /// The number of container changes per second.
 const RATE: u32 = 40;

@@ -1,19 +1,12 @@
 //! Tests with nodes that run as containers on a real Docker network. All watch the same engine,
 //! each for its own label.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::cluster::AnswerDiff;
-use portolan_testkit::cluster::ExpectedRecords;
-use portolan_testkit::cluster::NodeHost;
-use portolan_testkit::cluster::NodeProbe;
-use portolan_testkit::cluster::ProbeReply;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::cluster::{AnswerDiff, ExpectedRecords, NodeHost, NodeProbe, ProbeReply};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::eventually;
@@ -21,8 +14,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::fixture::binary;
-use crate::docker::engine::DockerEngine;
-use crate::docker::engine::IMAGE;
+use crate::docker::engine::{DockerEngine, IMAGE};
 use crate::docker::joyride::COREFILE_CLUSTER;
 use crate::support::needs_root;
 

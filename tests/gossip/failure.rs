@@ -3,15 +3,11 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::cluster::DurationSeries;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::{DurationSeries, TestCluster};
 use portolan_testkit::process::Signal;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{TEST_TIMEOUT, time_limit};
 
-use super::fixture::on_hosts;
-use super::fixture::on_loopback;
-use super::fixture::report;
+use super::fixture::{on_hosts, on_loopback, report};
 
 /// Waits until the first two nodes have withdrawn the third node's names, and returns the longest
 /// wait.

@@ -3,13 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_testkit::cluster::DurationSeries;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::{DurationSeries, TestCluster};
 use portolan_testkit::netns;
 
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::skip;
+use crate::support::{needs, needs_root, skip};
 
 /// A wait that is longer than the interval between two full state exchanges.
 pub(super) const FULL_EXCHANGE_WAIT: Duration = Duration::from_secs(17);

@@ -4,11 +4,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::client::LoadPlan;
-use portolan_testkit::cluster::AnswerBounds;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::send_datagrams;
-use portolan_testkit::cluster::send_garbage;
-use portolan_testkit::cluster::send_kill_payloads;
+use portolan_testkit::cluster::{
+    AnswerBounds, TestCluster, send_datagrams, send_garbage, send_kill_payloads,
+};
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::TEST_TIMEOUT;
 

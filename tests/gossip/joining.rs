@@ -2,20 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::cluster::DurationSeries;
-use portolan_testkit::cluster::MemberEntry;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::TestNode;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::cluster::{DurationSeries, MemberEntry, TestCluster, TestNode};
 use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually, time_limit};
 
-use super::fixture::on_hosts;
-use super::fixture::on_loopback;
-use super::fixture::report;
+use super::fixture::{on_hosts, on_loopback, report};
 
 /// A Corefile without clustering.
 const ALONE: &str = "\

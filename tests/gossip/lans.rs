@@ -3,10 +3,8 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::TestNode;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::cluster::{TestCluster, TestNode};
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::pause;
 

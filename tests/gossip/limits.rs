@@ -4,14 +4,11 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::TestNode;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::cluster::{TestCluster, TestNode};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
 use super::fixture::on_loopback;
 

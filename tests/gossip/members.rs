@@ -1,7 +1,6 @@
 //! Tests of `portolan members` with no served records or no server.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;

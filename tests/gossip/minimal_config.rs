@@ -2,8 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use portolan_testkit::cluster::NodeSettings;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::{NodeSettings, TestCluster};
 use portolan_testkit::wait::TEST_TIMEOUT;
 
 use super::fixture::on_hosts;

@@ -1,21 +1,17 @@
 //! Tests of clusters that mix the first release (commit 4c87155) with the current version during an
 //! upgrade.
 
-use std::env;
-use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
+use std::{env, fs};
 
 use anyhow::ensure;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::TestNode;
-use portolan_testkit::cluster::restart_all;
+use portolan_testkit::cluster::{TestCluster, TestNode, restart_all};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::wait::TEST_TIMEOUT;
 use tempfile::TempDir;
 
-use super::fixture::binary;
-use super::fixture::on_hosts;
+use super::fixture::{binary, on_hosts};
 use crate::publish::fixture::container;
 use crate::publish::mock::MockProviders;
 

@@ -1,21 +1,15 @@
 //! Tests of a member whose host gets its address late and later changes it.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::TcpListener;
+use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::cluster::NodeSettings;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::{NodeSettings, TestCluster};
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{eventually, time_limit};
 
 use super::fixture::on_hosts;
 

@@ -3,12 +3,9 @@
 
 use std::time::Duration;
 
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::cluster::AnswerBounds;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::client::{LoadGenerator, LoadPlan};
+use portolan_testkit::cluster::{AnswerBounds, TestCluster};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
 use super::fixture::on_loopback;
 

@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use portolan_testkit::cluster::DurationSeries;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::cluster::{DurationSeries, TestCluster};
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::on_hosts;
-use super::fixture::report;
+use super::fixture::{on_hosts, report};
 
 #[test]
 fn a_partition_of_20_seconds_heals() -> anyhow::Result<()> {

@@ -1,17 +1,12 @@
 //! Tests of publishing in a cluster, where one elected member publishes for all.
 
 use anyhow::ensure;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::TestNode;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::cluster::{TestCluster, TestNode};
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
-use super::fixture::on_hosts;
-use super::fixture::on_loopback;
-use crate::publish::fixture::container;
-use crate::publish::fixture::soak_time;
+use super::fixture::{on_hosts, on_loopback};
+use crate::publish::fixture::{container, soak_time};
 use crate::publish::mock::MockProviders;
 
 /// The account on the mock provider.

@@ -4,18 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::cluster::AnswerBounds;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
+use portolan_testkit::cluster::{AnswerBounds, TestCluster};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use tempfile::TempDir;
 
 use super::fixture::on_loopback;

@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_testkit::client::LoadPlan;
-use portolan_testkit::cluster::AnswerBounds;
-use portolan_testkit::cluster::TestCluster;
+use portolan_testkit::cluster::{AnswerBounds, TestCluster};
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::TEST_TIMEOUT;
 
-use super::fixture::FULL_EXCHANGE_WAIT;
-use super::fixture::on_loopback;
+use super::fixture::{FULL_EXCHANGE_WAIT, on_loopback};
 
 #[test]
 fn a_restart_faster_than_detection_neither_flaps_nor_loses() -> anyhow::Result<()> {

@@ -3,8 +3,7 @@
 use anyhow::ensure;
 use portolan_testkit::cluster::restart_all;
 
-use super::fixture::on_loopback;
-use super::fixture::report;
+use super::fixture::{on_loopback, report};
 
 /// The query rate at each node, in queries per second.
 const RATE: u32 = 100;

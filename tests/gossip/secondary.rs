@@ -5,16 +5,13 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::wait::TEST_TIMEOUT;
 
 use super::fixture::on_loopback;
 use crate::publish::fixture::soak_time;
-use crate::support::dig;
-use crate::support::needs;
+use crate::support::{dig, needs};
 
 /// A minimal secondary for `cluster.test` that is updated by IXFR (RFC 1995).
 #[derive(Debug, Default)]

@@ -3,16 +3,11 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use portolan_testkit::cluster::DurationSeries;
-use portolan_testkit::cluster::ExpectedRecords;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::cluster::{DurationSeries, ExpectedRecords, TestCluster};
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{TEST_TIMEOUT, time_limit};
 
-use super::fixture::on_loopback;
-use super::fixture::report;
+use super::fixture::{on_loopback, report};
 
 /// The number of names on the node with many names.
 const MANY: usize = 10_000;

@@ -2,12 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::cluster::TestNode;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::cluster::{TestCluster, TestNode};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 use super::fixture::on_loopback;

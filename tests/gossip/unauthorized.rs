@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::TestCluster;
 use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
-use super::fixture::on_hosts;
-use super::fixture::on_loopback;
+use super::fixture::{on_hosts, on_loopback};
 
 const KEY: &str = "0123456789abcdef";
 

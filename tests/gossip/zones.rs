@@ -1,11 +1,9 @@
 //! Tests that all members use the same serial for the same zone contents, so that secondaries can
 //! use any of them.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::cluster::TestCluster;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
 use super::fixture::on_loopback;
 

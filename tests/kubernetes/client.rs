@@ -4,26 +4,13 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::ApiFault;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::gateway;
-use portolan_testkit::kubernetes::objects::headless;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::object;
-use portolan_testkit::kubernetes::objects::route;
-use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::kubernetes::objects::{
+    ObjectEditExt as _, gateway, headless, ingress, object, route, service,
+};
+use portolan_testkit::process::{clock, pause};
 use serde_json::json;
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::ALL;
-use super::fixture::KubernetesFixture;
-use super::fixture::UPSTREAM;
-use super::fixture::api;
-use super::fixture::directive;
-use super::fixture::start;
-use super::fixture::until;
+use super::fixture::{A1, A2, ALL, KubernetesFixture, UPSTREAM, api, directive, start, until};
 use crate::publish::fixture::soak_time;
 
 #[test]

@@ -4,9 +4,7 @@ use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
 use portolan_testkit::kubernetes::objects::service;
 
-use super::fixture::A1;
-use super::fixture::api;
-use super::fixture::directive;
+use super::fixture::{A1, api, directive};
 use crate::cli::fixture::run;
 use crate::server::ServerPorts;
 use crate::support::portolan;

@@ -8,20 +8,14 @@ use base64::engine::general_purpose::STANDARD;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::TestAuthority;
-use portolan_testkit::tls::TlsFront;
+use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use portolan_testkit::upstream::FakeUpstream;
 use serde_json::json;
 
-use super::fixture::A2;
-use super::fixture::KubernetesFixture;
-use super::fixture::api;
-use super::fixture::directive;
+use super::fixture::{A2, KubernetesFixture, api, directive};
 use crate::cli::fixture::BINARY;
 use crate::server::ServerPorts;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 /// The Corefile that the Helm chart of `k8s_gateway` generates.
 const CHART: &str = ".:1053 {

@@ -2,22 +2,12 @@
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::ApiFault;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::dns_endpoint;
-use portolan_testkit::kubernetes::objects::gateway;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::object;
-use portolan_testkit::kubernetes::objects::route;
-use portolan_testkit::kubernetes::objects::service;
+use portolan_testkit::kubernetes::objects::{
+    ObjectEditExt as _, dns_endpoint, gateway, ingress, object, route, service,
+};
 use serde_json::Value;
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::ALL;
-use super::fixture::KubernetesFixture;
-use super::fixture::api;
-use super::fixture::directive;
-use super::fixture::start;
+use super::fixture::{A1, A2, ALL, KubernetesFixture, api, directive, start};
 use crate::console::schema::OpenApiDocument;
 use crate::observe::http::get;
 

@@ -1,8 +1,7 @@
 //! A server that watches a fake API server, and helpers to check its answers.
 
 use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
+use hickory_proto::op::{Message, ResponseCode};
 use portolan_testkit::exposition::sum;
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::upstream::ReplyBuilder;

@@ -4,20 +4,11 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::gateway;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::route;
-use portolan_testkit::kubernetes::objects::service;
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, ingress, route, service};
 use serde_json::json;
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::api;
-use crate::cli::fixture::BINARY;
-use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::run;
-use crate::cli::fixture::run_to_completion;
+use super::fixture::{A1, A2, api};
+use crate::cli::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::publish::mock::MockProviders;
 
 const SECRET: &str = "aHVudGVyMmh1bnRlcjJodW50ZXIy";

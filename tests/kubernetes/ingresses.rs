@@ -1,17 +1,10 @@
 //! Tests of Ingresses and of names that several objects provide.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::service;
-use serde_json::Value;
-use serde_json::json;
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, ingress, service};
+use serde_json::{Value, json};
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::UPSTREAM;
-use super::fixture::directive;
-use super::fixture::start;
+use super::fixture::{A1, A2, UPSTREAM, directive, start};
 
 #[test]
 fn host_name_in_the_status_is_an_alias_that_is_followed() -> anyhow::Result<()> {

@@ -1,13 +1,10 @@
 //! Tests that the real kubectl works against the fake API server.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::route;
-use portolan_testkit::kubernetes::objects::service;
+use portolan_testkit::kubernetes::objects::{ingress, route, service};
 use portolan_testkit::process::ProcessBuilder;
 
-use super::fixture::A1;
-use super::fixture::api;
+use super::fixture::{A1, api};
 use crate::support::needs;
 
 #[test]

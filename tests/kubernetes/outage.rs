@@ -4,20 +4,11 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::ApiFault;
-use portolan_testkit::kubernetes::objects::dns_endpoint;
-use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::kubernetes::objects::{dns_endpoint, service};
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::wait::time_limit;
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::ALL;
-use super::fixture::KubernetesFixture;
-use super::fixture::api;
-use super::fixture::directive;
-use super::fixture::start;
-use super::fixture::until;
+use super::fixture::{A1, A2, ALL, KubernetesFixture, api, directive, start, until};
 use crate::publish::fixture::soak_time;
 
 #[test]

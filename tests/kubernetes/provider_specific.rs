@@ -1,17 +1,11 @@
 //! `providerSpecific` and the `webhook-*` annotations on their way to a webhook.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::dns_endpoint;
-use portolan_testkit::kubernetes::objects::ingress;
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, dns_endpoint, ingress};
 use portolan_testkit::wait::eventually;
 use serde_json::json;
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::KubernetesFixture;
-use super::fixture::api;
-use super::fixture::directive;
+use super::fixture::{A1, A2, KubernetesFixture, api, directive};
 use crate::publish::mock::MockProviders;
 
 const ROUTER: &str = "webhook-mikrotik";

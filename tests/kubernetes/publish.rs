@@ -2,34 +2,18 @@
 
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::kubernetes::ApiFault;
-use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::dns_endpoint;
-use portolan_testkit::kubernetes::objects::gateway;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::node;
-use portolan_testkit::kubernetes::objects::object;
-use portolan_testkit::kubernetes::objects::route;
-use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::kubernetes::objects::slice;
+use portolan_testkit::kubernetes::objects::{
+    ObjectEditExt as _, dns_endpoint, gateway, ingress, node, object, route, service, slice,
+};
+use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
 use portolan_testkit::process::clock;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::BOTH;
-use super::fixture::KubernetesFixture;
-use super::fixture::UPSTREAM;
-use super::fixture::api;
-use super::fixture::directive;
-use super::fixture::until;
+use super::fixture::{A1, A2, BOTH, KubernetesFixture, UPSTREAM, api, directive, until};
 use crate::cli::fixture::run;
 use crate::docker::fake::FakeEngine;
 use crate::publish::fixture::container;
-use crate::publish::mock::MockProviders;
-use crate::publish::mock::TOKEN;
+use crate::publish::mock::{MockProviders, TOKEN};
 
 #[test]
 fn coredns_annotation_is_served_but_not_published() -> anyhow::Result<()> {

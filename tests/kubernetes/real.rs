@@ -3,28 +3,14 @@
 mod control_plane;
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::dns_endpoint;
-use portolan_testkit::kubernetes::objects::gateway;
-use portolan_testkit::kubernetes::objects::headless;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::node;
-use portolan_testkit::kubernetes::objects::object;
-use portolan_testkit::kubernetes::objects::route;
-use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::kubernetes::objects::slice;
-use serde_json::Value;
-use serde_json::json;
+use portolan_testkit::kubernetes::objects::{
+    ObjectEditExt as _, dns_endpoint, gateway, headless, ingress, node, object, route, service,
+    slice,
+};
+use serde_json::{Value, json};
 
-use self::control_plane::ControlPlane;
-use self::control_plane::KEYS;
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::ALL;
-use super::fixture::BOTH;
-use super::fixture::KubernetesFixture;
-use super::fixture::directive;
-use super::fixture::until;
+use self::control_plane::{ControlPlane, KEYS};
+use super::fixture::{A1, A2, ALL, BOTH, KubernetesFixture, directive, until};
 
 /// One RBAC rule of a ClusterRole.
 pub(super) struct RbacRule {

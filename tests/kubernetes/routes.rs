@@ -2,21 +2,10 @@
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::ApiFault;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::gateway;
-use portolan_testkit::kubernetes::objects::object;
-use portolan_testkit::kubernetes::objects::route;
-use serde_json::Value;
-use serde_json::json;
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, gateway, object, route};
+use serde_json::{Value, json};
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::ALL;
-use super::fixture::BOTH;
-use super::fixture::KubernetesFixture;
-use super::fixture::api;
-use super::fixture::directive;
-use super::fixture::start;
+use super::fixture::{A1, A2, ALL, BOTH, KubernetesFixture, api, directive, start};
 use crate::publish::mock::MockProviders;
 
 #[test]

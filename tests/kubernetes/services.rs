@@ -2,19 +2,12 @@
 
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::headless;
-use portolan_testkit::kubernetes::objects::node;
-use portolan_testkit::kubernetes::objects::object;
-use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::kubernetes::objects::slice;
+use portolan_testkit::kubernetes::objects::{
+    ObjectEditExt as _, headless, node, object, service, slice,
+};
 use serde_json::json;
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::BOTH;
-use super::fixture::UPSTREAM;
-use super::fixture::start;
+use super::fixture::{A1, A2, BOTH, UPSTREAM, start};
 
 #[test]
 fn load_balancer_is_named_after_its_service_and_namespace() -> anyhow::Result<()> {

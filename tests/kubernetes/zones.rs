@@ -4,23 +4,12 @@
 use anyhow::ensure;
 use hickory_proto::rr::RData;
 use portolan_testkit::kubernetes::ApiFault;
-use portolan_testkit::kubernetes::objects::ObjectEditExt as _;
-use portolan_testkit::kubernetes::objects::dns_endpoint;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::service;
+use portolan_testkit::kubernetes::objects::{ObjectEditExt as _, dns_endpoint, ingress, service};
 
-use super::fixture::A1;
-use super::fixture::A2;
-use super::fixture::ALL;
-use super::fixture::BOTH;
-use super::fixture::KubernetesFixture;
-use super::fixture::UPSTREAM;
-use super::fixture::api;
-use super::fixture::directive;
-use super::fixture::start;
-use super::fixture::until;
-use crate::support::dig;
-use crate::support::needs;
+use super::fixture::{
+    A1, A2, ALL, BOTH, KubernetesFixture, UPSTREAM, api, directive, start, until,
+};
+use crate::support::{dig, needs};
 
 #[test]
 fn zone_apex_can_be_a_host_name() -> anyhow::Result<()> {

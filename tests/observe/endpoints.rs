@@ -3,22 +3,17 @@
 mod routes;
 
 use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::TcpStream;
-use std::process::Command;
-use std::process::Stdio;
+use std::net::{Ipv4Addr, TcpStream};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::eventually;
 
 use super::http;
-use crate::cli::fixture::BINARY;
-use crate::cli::fixture::run_to_completion;
+use crate::cli::fixture::{BINARY, run_to_completion};
 use crate::server::TestServer;
 use crate::support::needs;
 

@@ -8,8 +8,7 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
 use portolan_testkit::process::pause;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
 use crate::cli::fixture::ensure_rcode;
 use crate::server::TestServer;

@@ -1,11 +1,8 @@
 //! A strict parser for the Prometheus text format.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 
 /// The metric families of one scrape, by name.
 #[derive(Debug, Default)]

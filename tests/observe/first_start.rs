@@ -1,18 +1,17 @@
 //! Tests that the startup log shows where DNS and the console are listening, and that
 //! `scripts/serve` writes it as text.
 
-use std::fs::Permissions;
-use std::fs::{self};
+use std::fs::{
+    Permissions, {self},
+};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
+use portolan_testkit::process::{ProcessBuilder, Signal};
 
 use crate::cli::fixture::BINARY;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
+use crate::server::{ServerPorts, TestServer};
 use crate::support::needs;
 
 #[test]

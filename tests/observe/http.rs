@@ -1,10 +1,7 @@
 //! A minimal HTTP client for the admin endpoints.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
 use anyhow::Context as _;
 use portolan_testkit::wait::TEST_TIMEOUT;

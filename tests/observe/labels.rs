@@ -1,15 +1,11 @@
 //! Tests of the labels on query metrics.
 
 use anyhow::ensure;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::RecordType;
+use hickory_proto::rr::{DNSClass, RecordType};
 use portolan_proto::Rcode;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
 use super::exposition::Exposition;
 use crate::server::TestServer;

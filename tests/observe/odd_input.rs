@@ -3,12 +3,9 @@
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use anyhow::{Context as _, ensure};
+use hickory_proto::rr::{DNSClass, RecordType};
+use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::process::pause;
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::wait::eventually;

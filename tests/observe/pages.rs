@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually;
 
 use super::http;

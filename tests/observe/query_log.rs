@@ -1,15 +1,11 @@
 //! Tests of the query log's text and JSON formats.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::upstream::FakeUpstream;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;

@@ -3,8 +3,7 @@
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_proto::Rcode;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
 use crate::server::TestServer;
 

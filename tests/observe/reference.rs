@@ -1,15 +1,12 @@
 //! Compares `docs/reference/metrics.md` with the metrics of a server that uses every feature.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
+use portolan_testkit::docker::{FakeContainer, FakeDocker};
 use portolan_testkit::kubernetes::FakeKubernetes;
 use portolan_testkit::kubernetes::objects::service;
 use portolan_testkit::process::free_port;

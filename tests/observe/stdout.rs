@@ -1,16 +1,11 @@
 //! Tests that queries never wait for a stalled, failing or closed standard output.
 
-use std::process::Child;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
+use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 

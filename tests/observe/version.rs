@@ -1,12 +1,9 @@
 //! Tests of the Joyride-compatible `/version` endpoint.
 
-use std::net::Ipv4Addr;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 
 use anyhow::ensure;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{Signal, TestProcess, free_port};
 
 use super::http;
 use crate::support::portolan;

@@ -6,14 +6,9 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{free_port, pause};
 
-use super::fixture::QUICK;
-use super::fixture::addresses;
-use super::fixture::await_addresses;
-use super::fixture::corefile;
-use super::fixture::ensure_described;
+use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_described};
 use super::service::FakeHttpService;
 use crate::cli::fixture::ensure_rcode;
 use crate::server::TestServer;

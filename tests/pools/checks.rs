@@ -1,14 +1,11 @@
 //! Tests of the pass criteria of health checks, against nginx and Knot DNS.
 
 use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::free_port;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 use portolan_testkit::wait::eventually;
 
-use super::fixture::corefile;
-use super::fixture::json;
+use super::fixture::{corefile, json};
 use super::service::FakeHttpService;
 use crate::publish::peer::UpdateServerKind;
 use crate::server::TestServer;

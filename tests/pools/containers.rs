@@ -5,17 +5,12 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
 use portolan_testkit::process::free_port;
 
-use super::fixture::addresses;
-use super::fixture::await_addresses;
-use super::fixture::corefile;
+use super::fixture::{addresses, await_addresses, corefile};
 use super::service::FakeHttpService;
-use crate::docker::engine::DockerEngine;
-use crate::docker::engine::IMAGE;
-use crate::docker::engine::SOCKET;
+use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 #[test]
 fn an_address_that_fails_is_left_out_unless_all_do() -> anyhow::Result<()> {

@@ -6,9 +6,7 @@ use anyhow::ensure;
 use portolan_testkit::process::free_port;
 
 use super::fixture::await_addresses;
-use crate::docker::engine::DockerEngine;
-use crate::docker::engine::IMAGE;
-use crate::docker::engine::SOCKET;
+use crate::docker::engine::{DockerEngine, IMAGE, SOCKET};
 use crate::server::TestServer;
 use crate::support::needs;
 

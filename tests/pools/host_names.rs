@@ -5,22 +5,14 @@ use std::os::unix::fs::FileExt as _;
 
 use anyhow::ensure;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
+use portolan_testkit::process::{ProcessBuilder, Signal};
 use serde_json::json;
 
-use super::fixture::QUICK;
-use super::fixture::addresses;
-use super::fixture::await_addresses;
-use super::fixture::corefile;
-use super::fixture::ensure_described;
-use super::fixture::json;
+use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_described, json};
 use super::service::FakeHttpService;
 use crate::cli::fixture::BINARY;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{needs, needs_root};
 
 #[test]
 fn a_pool_follows_and_checks_the_addresses_of_a_host_name() -> anyhow::Result<()> {

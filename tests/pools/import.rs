@@ -4,12 +4,10 @@ use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::process::free_port;
 
-use super::fixture::addresses;
-use super::fixture::await_addresses;
+use super::fixture::{addresses, await_addresses};
 use super::host_names::with_hosts;
 use super::service::FakeHttpService;
-use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::run;
+use crate::cli::fixture::{CommandOutput, run};
 use crate::server::TestServer;
 
 #[test]

@@ -4,19 +4,14 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::netns::VirtualNetwork;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{eventually, time_limit};
 
-use super::fixture::addresses;
-use super::fixture::await_addresses;
-use super::fixture::corefile;
+use super::fixture::{addresses, await_addresses, corefile};
 use super::service::FakeHttpService;
 use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 #[test]
 fn timing_dead_targets_go_in_time_and_in_a_soak_live_ones_stay_despite_loss() -> anyhow::Result<()>

@@ -1,20 +1,15 @@
 //! Tests of publishing the public address to DNS providers.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::corefile;
-use super::fixture::json;
-use super::wan::await_metric;
-use super::wan::servers;
+use super::fixture::{corefile, json};
+use super::wan::{await_metric, servers};
 use crate::cli::fixture::run;
 use crate::observe::http::get;
-use crate::publish::mock::MockProviders;
-use crate::publish::mock::TOKEN;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
+use crate::publish::mock::{MockProviders, TOKEN};
+use crate::server::{ServerPorts, TestServer};
 
 #[test]
 fn manually_edited_record_is_out_of_sync_until_it_is_corrected() -> anyhow::Result<()> {

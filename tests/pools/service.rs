@@ -1,19 +1,13 @@
 //! A fake HTTP service with a configurable response.
 
-use std::io::BufRead as _;
-use std::io::BufReader;
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::os::fd::AsRawFd as _;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-use nix::sys::socket::Shutdown;
-use nix::sys::socket::shutdown;
+use nix::sys::socket::{Shutdown, shutdown};
 
 /// An HTTP server that sends the same response to every request. Dropping it closes its port.
 pub(crate) struct FakeHttpService {

@@ -5,27 +5,17 @@ use std::time::Duration;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{ProcessBuilder, clock, free_port};
+use portolan_testkit::wait::{eventually, time_limit};
 use serde_json::json;
 
-use super::fixture::QUICK;
-use super::fixture::addresses;
-use super::fixture::await_addresses;
-use super::fixture::corefile;
-use super::fixture::ensure_described;
-use super::fixture::json;
+use super::fixture::{QUICK, addresses, await_addresses, corefile, ensure_described, json};
 use super::service::FakeHttpService;
 use crate::cli::fixture::BINARY;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{needs, needs_root};
 
 /// A pool that targets the public addresses. It has no check, so nothing is sent to them.
 const HOME: &str = "pool home.example.org {; target wan; ttl 300; }";

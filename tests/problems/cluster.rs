@@ -5,18 +5,15 @@ use std::net::UdpSocket;
 use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{Signal, free_port};
 use portolan_testkit::wait::eventually;
 
-use super::await_cleared;
-use super::await_raised;
+use super::{await_cleared, await_raised};
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::publish::fixture::container;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::support::{needs, needs_root};
 
 /// A cluster member on its own loopback address, with its own engine.
 struct TestMember {

@@ -1,35 +1,27 @@
 //! Tests of the problems reported for Docker engines, their containers and the detected host
 //! address.
 
-use std::fs::Permissions;
-use std::fs::{self};
-use std::net::Ipv4Addr;
-use std::net::TcpListener;
+use std::fs::{
+    Permissions, {self},
+};
+use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeService;
-use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::netns::{self};
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::TestAuthority;
-use portolan_testkit::tls::TlsFront;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::docker::{FakeContainer, FakeService};
+use portolan_testkit::netns::{
+    NetworkNamespace, {self},
+};
+use portolan_testkit::process::{Signal, free_port};
+use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use tempfile::TempDir;
 
-use super::await_cleared;
-use super::await_raised;
+use super::{await_cleared, await_raised};
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::skip;
+use crate::support::{needs, needs_root, skip};
 
 pub(super) const LABEL: &str = "coredns.host.name";
 pub(super) const APP: &str = "app.example.org";

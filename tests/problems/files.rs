@@ -1,29 +1,23 @@
 //! Tests of the problems reported for hosts files, Traefik files and weights files.
 
-use std::fs::File;
-use std::fs::Permissions;
-use std::fs::{self};
+use std::fs::{
+    File, Permissions, {self},
+};
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, Signal};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::await_cleared;
-use super::await_raised;
+use super::{await_cleared, await_raised};
 use crate::cli::fixture::BINARY;
 use crate::console::lists::api_get;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{needs, needs_root};
 
 const HOST: &str = "192.0.2.1 nas.example.org\n";
 

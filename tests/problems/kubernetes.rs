@@ -1,17 +1,12 @@
 //! Tests of the problems that `k8s_gateway` reports.
 
 use anyhow::ensure;
-use portolan_testkit::kubernetes::ApiFault;
-use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::kubernetes::objects::dns_endpoint;
-use portolan_testkit::kubernetes::objects::ingress;
-use portolan_testkit::kubernetes::objects::object;
-use portolan_testkit::kubernetes::objects::service;
+use portolan_testkit::kubernetes::objects::{dns_endpoint, ingress, object, service};
+use portolan_testkit::kubernetes::{ApiFault, FakeKubernetes};
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
-use super::await_cleared;
-use super::await_raised;
+use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
 use crate::server::TestServer;
 

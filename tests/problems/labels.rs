@@ -1,18 +1,12 @@
 //! Tests of label names that are rejected or reported as sensitive.
 
 use anyhow::ensure;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeService;
+use portolan_testkit::docker::{FakeContainer, FakeService};
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
-use super::await_cleared;
-use super::await_raised;
-use super::docker::APP;
-use super::docker::LABEL;
-use super::docker::add_uplink;
-use super::docker::corefile;
-use super::docker::isolated_host;
+use super::docker::{APP, LABEL, add_uplink, corefile, isolated_host};
+use super::{await_cleared, await_raised};
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::observe::explain::await_explanation;

@@ -6,24 +6,18 @@ use std::net::TcpListener;
 use anyhow::ensure;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::netns::NetworkNamespace;
-use portolan_testkit::netns::{self};
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::PemIdentity;
-use portolan_testkit::tls::TestAuthority;
+use portolan_testkit::netns::{
+    NetworkNamespace, {self},
+};
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority};
 
-use super::await_cleared;
-use super::await_raised;
 use super::files::await_healthy;
-use super::forward::corefile;
-use super::forward::reload;
+use super::forward::{corefile, reload};
+use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::skip;
+use crate::support::{needs, skip};
 
 const NAME: &str = "dns.example.org";
 

@@ -1,14 +1,11 @@
 //! Tests of the problems reported for pools and the public address.
 
 use anyhow::ensure;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{Signal, free_port};
 
-use super::await_cleared;
-use super::await_raised;
+use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
-use crate::pools::host_names::with_hosts;
-use crate::pools::host_names::write_hosts;
+use crate::pools::host_names::{with_hosts, write_hosts};
 use crate::pools::service::FakeHttpService;
 use crate::server::TestServer;
 

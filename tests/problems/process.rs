@@ -1,40 +1,28 @@
 //! Tests of the problems of the process itself, and of the outputs in which every problem appears.
 
-use std::fs::Permissions;
-use std::fs::{self};
-use std::net::TcpListener;
-use std::net::UdpSocket;
+use std::fs::{
+    Permissions, {self},
+};
+use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::net::SocketAddr;
-use std::os::unix::net::UnixListener;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::process::Command;
 use std::sync::Mutex;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, Signal, clock, pause};
 use portolan_testkit::wait::eventually;
 
-use super::await_cleared;
-use super::await_raised;
-use crate::cli::fixture::BINARY;
-use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::run;
-use crate::cli::fixture::run_to_completion;
+use super::{await_cleared, await_raised};
+use crate::cli::fixture::{BINARY, CommandOutput, run, run_to_completion};
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::observe::http;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{needs, needs_root};
 
 fn corefile(lines: &str) -> String {
     format!(

@@ -3,16 +3,11 @@
 use std::fs;
 
 use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 
-use super::await_cleared;
-use super::await_raised;
+use super::{await_cleared, await_raised};
 use crate::console::lists::api_get;
-use crate::publish::fixture::PublisherFixture;
-use crate::publish::fixture::block;
-use crate::publish::fixture::container;
+use crate::publish::fixture::{PublisherFixture, block, container};
 use crate::publish::mock::MockProviders;
 use crate::support::needs;
 

@@ -1,14 +1,11 @@
 //! Tests of the problems reported for directives, server blocks and names that no query reaches.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::Signal;
 use portolan_testkit::wait::eventually;
 
-use super::await_cleared;
-use super::await_raised;
-use super::docker::add_uplink;
-use super::docker::isolated_host;
+use super::docker::{add_uplink, isolated_host};
+use super::{await_cleared, await_raised};
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::dns::upstream::ScriptedUpstream;

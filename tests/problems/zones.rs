@@ -1,38 +1,26 @@
 //! Tests of the problems reported for zone files, transfers and signing.
 
-use std::fs::Permissions;
-use std::fs::{self};
+use std::fs::{
+    Permissions, {self},
+};
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt as _;
-use std::time::Duration;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, Signal, clock, free_port};
 use portolan_testkit::wait::eventually;
 
-use super::await_cleared;
-use super::await_raised;
-use super::files::await_healthy;
-use super::files::corefile;
-use super::files::serve;
-use super::files::write;
+use super::files::{await_healthy, corefile, serve, write};
+use super::{await_cleared, await_raised};
 use crate::cli::fixture::BINARY;
 use crate::console::fixture::EngineFixture;
 use crate::console::lists::api_get;
 use crate::dns::dnssec::keys::DnssecKeyFiles;
 use crate::dns::upstream::ScriptedUpstream;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::needs_root;
-use crate::support::portolan;
+use crate::server::{ServerPorts, TestServer};
+use crate::support::{needs, needs_root, portolan};
 
 const FILE: &str = "file db example.org";
 

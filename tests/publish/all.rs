@@ -4,9 +4,7 @@ use anyhow::ensure;
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::Signal;
 
-use super::fixture::PublisherFixture;
-use super::fixture::block;
-use super::fixture::container;
+use super::fixture::{PublisherFixture, block, container};
 use super::mock::MockProviders;
 use super::once::publish;
 

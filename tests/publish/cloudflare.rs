@@ -2,10 +2,7 @@
 
 use anyhow::ensure;
 
-use super::fixture::PublisherFixture;
-use super::fixture::app;
-use super::fixture::block;
-use super::fixture::container;
+use super::fixture::{PublisherFixture, app, block, container};
 use super::mock::MockProviders;
 use super::once::publish;
 use crate::docker::fake::FakeEngine;

@@ -2,12 +2,10 @@
 
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually;
 
-use super::fixture::PublisherFixture;
-use super::fixture::container;
+use super::fixture::{PublisherFixture, container};
 use super::peer::UpdateServerKind;
 use crate::cli::fixture;
 use crate::cli::fixture::BINARY;

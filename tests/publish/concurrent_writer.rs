@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::clock;
 
-use super::fixture::PublisherFixture;
-use super::fixture::container;
-use super::fixture::soak_time;
+use super::fixture::{PublisherFixture, container, soak_time};
 use super::peer::UpdateServerKind;
 
 /// The number of names that both writers compete for.

@@ -1,11 +1,9 @@
 //! Tests of the output of a dry run.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use super::fixture::app;
-use super::fixture::block;
+use super::fixture::{app, block};
 use super::mock::MockProviders;
 use super::once::publish;
 use crate::docker::fake::FakeEngine;

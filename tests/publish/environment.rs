@@ -1,22 +1,16 @@
 //! Tests of publishing configured only by the environment variables of external-dns-docker.
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::wait::eventually;
 
 use super::fixture::container;
-use super::peer::SECRET;
-use super::peer::UpdateServerKind;
-use crate::cli::fixture::BINARY;
-use crate::cli::fixture::run;
+use super::peer::{SECRET, UpdateServerKind};
+use crate::cli::fixture::{BINARY, run};
 use crate::docker::fake::FakeEngine;
 use crate::observe::http;
-use crate::server::ServerPorts;
-use crate::server::TestServer;
+use crate::server::{ServerPorts, TestServer};
 
 /// A Corefile without a `publish` directive.
 const COREFILE: &str =

@@ -2,21 +2,17 @@
 
 use std::net::SocketAddr;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::fixture::PublisherFixture;
-use super::fixture::container;
-use super::mock::MockProviders;
-use super::mock::PROVIDERS;
+use super::fixture::{PublisherFixture, container};
+use super::mock::{MockProviders, PROVIDERS};
 use super::peer::UpdateServerKind;
 use crate::console::lists::api_get;
 use crate::console::schema::OpenApiDocument;
-use crate::observe::explain::await_explanation;
-use crate::observe::explain::check_shown;
+use crate::observe::explain::{await_explanation, check_shown};
 use crate::observe::http;
 use crate::problems::await_raised;
 use crate::server::TestServer;

@@ -1,23 +1,15 @@
 //! Tests of truncated or altered zone transfers, and of an unreachable engine.
 
-use std::io;
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
-use std::thread;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{io, thread};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually;
 
-use super::fixture::PublisherFixture;
-use super::fixture::container;
+use super::fixture::{PublisherFixture, container};
 use super::peer::UpdateServerKind;
 use crate::server::TestServer;
 

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::clock;
 use portolan_testkit::wait::time_limit;
 
-use super::fixture::PublisherFixture;
-use super::fixture::container;
+use super::fixture::{PublisherFixture, container};
 use super::peer::UpdateServerKind;
 
 /// The number of containers that start in turn.

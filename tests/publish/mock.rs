@@ -1,9 +1,7 @@
 //! Mocks of the HTTP providers, implemented in `providers.py`.
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use portolan_testkit::wait::eventually;
 
 use crate::observe::http::get;

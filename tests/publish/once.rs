@@ -2,16 +2,10 @@
 
 use anyhow::ensure;
 
-use super::fixture::block;
-use super::fixture::container;
-use super::fixture::corefile;
-use super::fixture::key_file;
-use super::mock::MockProviders;
-use super::mock::PROVIDERS;
-use super::mock::TOKEN;
+use super::fixture::{block, container, corefile, key_file};
+use super::mock::{MockProviders, PROVIDERS, TOKEN};
 use super::peer::UpdateServerKind;
-use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::run;
+use crate::cli::fixture::{CommandOutput, run};
 use crate::docker::fake::FakeEngine;
 use crate::server::ServerPorts;
 

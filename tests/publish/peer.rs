@@ -1,20 +1,15 @@
 //! Third-party servers that accept dynamic updates: BIND, Knot DNS and PowerDNS.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 use portolan_testkit::tls::PemIdentity;
 use portolan_testkit::wait::eventually;
 
-use crate::support::dig;
-use crate::support::needs;
+use crate::support::{dig, needs};
 
 /// The secret of the key `portolan`, which may transfer and update the zone.
 pub(super) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";

@@ -3,16 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::PublisherFixture;
-use super::fixture::container;
-use super::peer::UpdateServer;
-use super::peer::UpdateServerKind;
+use super::fixture::{PublisherFixture, container};
+use super::peer::{UpdateServer, UpdateServerKind};
 
 /// Returns the records of the zone that the publisher does not manage.
 fn others(peer: &UpdateServer) -> anyhow::Result<BTreeSet<String>> {

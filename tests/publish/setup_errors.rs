@@ -2,17 +2,12 @@
 
 use std::fs;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::free_port;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, free_port};
 use portolan_testkit::wait::eventually;
 
-use super::fixture::container;
-use super::fixture::corefile;
-use super::peer::READER;
-use super::peer::SECRET;
-use super::peer::UpdateServerKind;
+use super::fixture::{container, corefile};
+use super::peer::{READER, SECRET, UpdateServerKind};
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
 use crate::support::skip;

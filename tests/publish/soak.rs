@@ -2,34 +2,22 @@
 //! runs against every provider concurrently.
 
 use std::collections::BTreeSet;
-use std::io;
-use std::net::Ipv4Addr;
-use std::net::Shutdown;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::thread;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use std::{io, thread};
 
 use anyhow::ensure;
 use portolan_testkit::cluster::DurationSeries;
 use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::wait::eventually;
 
-use super::faults::receive;
-use super::faults::send;
-use super::fixture::PublisherFixture;
-use super::fixture::container;
-use super::fixture::soak_time;
-use super::mock::MockProviders;
-use super::mock::PROVIDERS;
-use super::peer::UpdateServer;
-use super::peer::UpdateServerKind;
+use super::faults::{receive, send};
+use super::fixture::{PublisherFixture, container, soak_time};
+use super::mock::{MockProviders, PROVIDERS};
+use super::peer::{UpdateServer, UpdateServerKind};
 
 /// The injected faults. Each uses the names below `FAULT.example.org`.
 const FAULTS: [&str; 4] = ["hang", "refuse", "lie", "lose"];

@@ -2,18 +2,13 @@
 
 use anyhow::ensure;
 
-use super::fixture::PublisherFixture;
-use super::fixture::app;
-use super::fixture::block;
-use super::mock::MockProviders;
-use super::mock::PROVIDERS;
+use super::fixture::{PublisherFixture, app, block};
+use super::mock::{MockProviders, PROVIDERS};
 use super::once::publish;
 use super::peer::UpdateServerKind;
-use crate::cli::fixture::CommandOutput;
-use crate::cli::fixture::run;
+use crate::cli::fixture::{CommandOutput, run};
 use crate::docker::fake::FakeEngine;
-use crate::problems::await_cleared;
-use crate::problems::await_raised;
+use crate::problems::{await_cleared, await_raised};
 
 #[test]
 fn status_names_the_command_that_takes_a_record_over_without_a_gap() -> anyhow::Result<()> {

@@ -1,20 +1,13 @@
 //! Tests of publishing over TLS.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use portolan_testkit::process::free_port;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::TestAuthority;
-use portolan_testkit::tls::TlsFront;
+use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
 use tokio::runtime::Runtime;
 
-use super::fixture::PublisherFixture;
-use super::fixture::block;
-use super::fixture::container;
-use super::fixture::with_key;
-use super::mock::MockProviders;
-use super::mock::TOKEN;
+use super::fixture::{PublisherFixture, block, container, with_key};
+use super::mock::{MockProviders, TOKEN};
 use super::peer::UpdateServerKind;
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;

@@ -9,12 +9,8 @@ use portolan_testkit::docker::FakeContainer;
 use portolan_testkit::process::pause;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::PublisherFixture;
-use super::fixture::app;
-use super::fixture::container;
-use super::mock::MockProviders;
-use super::mock::PROVIDERS;
-use super::mock::TOKEN;
+use super::fixture::{PublisherFixture, app, container};
+use super::mock::{MockProviders, PROVIDERS, TOKEN};
 use crate::observe::http::get;
 use crate::support::skip;
 

@@ -1,17 +1,12 @@
 //! Tests of webhooks that refuse records, fail, or imitate particular routers.
 
-use std::hash::DefaultHasher;
-use std::hash::Hash as _;
-use std::hash::Hasher as _;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use anyhow::ensure;
 
-use super::fixture::PublisherFixture;
-use super::fixture::app;
-use super::fixture::container;
+use super::fixture::{PublisherFixture, app, container};
 use super::mock::MockProviders;
-use crate::problems::await_cleared;
-use crate::problems::await_raised;
+use crate::problems::{await_cleared, await_raised};
 
 /// The mock accounts of the routers, with the properties that each needs.
 const ROUTERS: [(&str, &str); 4] = [

@@ -3,30 +3,20 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
-use anyhow::anyhow;
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use portolan_testkit::client::{DnsClient, Query};
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
-use super::member::NUMBERS;
-use super::member::addr;
-use crate::dns::answer::addresses;
-use crate::dns::answer::rcode;
+use super::member::{NUMBERS, addr};
+use crate::dns::answer::{addresses, rcode};
 
 /// The address that the upstreams return for every name.
 pub(super) const FORWARDED: &str = "192.0.2.99";

@@ -6,24 +6,13 @@ use std::thread;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::objects::service;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::{Signal, TestProcess};
 use portolan_testkit::wait::eventually;
 
-use super::clients::FORWARDED;
-use super::clients::GONE;
-use super::clients::SoakClients;
-use super::clients::await_answer;
-use super::member::NUMBERS;
-use super::member::SoakMember;
-use super::member::addr;
-use super::member::edited_address;
-use super::member::zone;
-use super::neighbors::ExternalServices;
-use super::neighbors::secondaries;
-use crate::dns::transfers::peer::SECRET;
-use crate::dns::transfers::peer::TransferPeer;
-use crate::dns::transfers::peer::transfer;
+use super::clients::{FORWARDED, GONE, SoakClients, await_answer};
+use super::member::{NUMBERS, SoakMember, addr, edited_address, zone};
+use super::neighbors::{ExternalServices, secondaries};
+use crate::dns::transfers::peer::{SECRET, TransferPeer, transfer};
 use crate::docker::engine::TestContainer;
 
 /// A function that applies one disturbance and returns once the system has recovered.

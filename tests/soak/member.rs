@@ -1,16 +1,12 @@
 //! A cluster member of the soak test, with its own Docker Engine.
 
-use std::env;
-use std::fs;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::{env, fs};
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess};
 use portolan_testkit::wait::eventually;
 use tempfile::NamedTempFile;
 

@@ -4,17 +4,15 @@ use std::net::SocketAddr;
 
 use anyhow::Context as _;
 use portolan_testkit::kubernetes::FakeKubernetes;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
+use portolan_testkit::process::{ProcessBuilder, TestProcess};
 use tempfile::NamedTempFile;
 
 use super::clients::FORWARDED;
-use super::member::CorefileVariables;
-use super::member::{self};
+use super::member::{
+    CorefileVariables, {self},
+};
 use crate::dns::dnssec::keys::DnssecKeyFiles;
-use crate::dns::transfers::peer::PeerKind;
-use crate::dns::transfers::peer::SECRET;
-use crate::dns::transfers::peer::TransferPeer;
+use crate::dns::transfers::peer::{PeerKind, SECRET, TransferPeer};
 use crate::pools::service::FakeHttpService;
 use crate::publish;
 use crate::publish::mock::MockProviders;

@@ -1,9 +1,7 @@
 //! Resource usage of a member, and the limits that it must stay within.
 
-use std::env;
-use std::fmt;
-use std::fs;
 use std::time::Duration;
+use std::{env, fmt, fs};
 
 use anyhow::ensure;
 use portolan_testkit::process::TestProcess;

@@ -1,8 +1,6 @@
 //! Soak test clients other than plain DNS: encrypted DNS, and a browser's requests.
 
-use std::io::BufRead as _;
-use std::io::BufReader;
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;

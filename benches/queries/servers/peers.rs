@@ -2,14 +2,10 @@
 
 use portolan_testkit::process;
 
-use super::BenchServer;
-use super::ServerCommand;
-use super::ServerPlacement;
-use super::ServerRole;
+use super::{BenchServer, ServerCommand, ServerPlacement, ServerRole};
 use crate::encrypted;
 use crate::encrypted::EncryptedTransport;
-use crate::names::NameSet;
-use crate::names::ZONE;
+use crate::names::{NameSet, ZONE};
 
 /// Starts dnsmasq with a hosts file or as a caching forwarder.
 pub(crate) fn dnsmasq(

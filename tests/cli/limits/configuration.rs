@@ -5,14 +5,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::inputs::LimitCase;
-use super::inputs::block;
-use super::inputs::numbered;
-use super::inputs::pool;
-use super::inputs::snippet;
-use super::inputs::view;
-use super::inputs::with_file;
-use super::inputs::zone;
+use super::inputs::{LimitCase, block, numbered, pool, snippet, view, with_file, zone};
 use crate::cli::fixture::BINARY;
 
 pub(super) const CASES: &[LimitCase] = &[

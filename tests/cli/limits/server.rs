@@ -4,12 +4,7 @@ use anyhow::ensure;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 
-use super::inputs::InputFiles;
-use super::inputs::LimitCase;
-use super::inputs::block;
-use super::inputs::numbered;
-use super::inputs::with_file;
-use super::inputs::zone;
+use super::inputs::{InputFiles, LimitCase, block, numbered, with_file, zone};
 use crate::support::portolan;
 
 const SOA: &str = "@ 60 SOA ns admin 1 60 60 60 60\n";

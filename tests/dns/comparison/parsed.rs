@@ -3,8 +3,7 @@
 use std::fmt;
 use std::fmt::Write as _;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
 /// The names and masks of the header flags.
 const FLAGS: [(&str, u16); 8] = [

@@ -1,8 +1,6 @@
 //! The test zones for the comparison and their authoritative server.
 
-use super::super::knot::Knot;
-use super::super::knot::KnotZone;
-use super::super::knot::SigningMode;
+use super::super::knot::{Knot, KnotZone, SigningMode};
 
 /// The zones that contain the records of `zone.txt`, and how each is signed. For the last one,
 /// resolvers get a wrong trust anchor.

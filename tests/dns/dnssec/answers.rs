@@ -6,17 +6,11 @@ use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::Query;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{ProcessBuilder, pause};
 
-use super::fixture::SignedZoneFixture;
-use super::fixture::SignedZoneOptions;
-use super::fixture::ZONE;
-use super::fixture::check_contains;
+use super::fixture::{SignedZoneFixture, SignedZoneOptions, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::Validators;
-use super::validators::default_key;
-use super::validators::validators_installed;
+use super::validators::{Validators, default_key, validators_installed};
 use crate::dns::answer::rcode;
 
 /// A query for each kind of record, with a fragment of the expected answer.

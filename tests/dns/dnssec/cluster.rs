@@ -4,12 +4,9 @@ use anyhow::ensure;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::SignedZoneFixture;
-use super::fixture::SignedZoneOptions;
-use super::fixture::TRANSFER;
+use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER};
 use super::keys::DnssecKeyFiles;
-use super::validators::transfer_and_verify;
-use super::validators::validators_installed;
+use super::validators::{transfer_and_verify, validators_installed};
 
 #[test]
 fn timing_members_share_serials_and_send_no_changes_of_each_others_signatures() -> anyhow::Result<()>

@@ -7,15 +7,9 @@ use portolan_testkit::process::ProcessBuilder;
 use portolan_testkit::wait::eventually;
 
 use super::answers::RECORDS;
-use super::fixture::SignedZoneFixture;
-use super::fixture::SignedZoneOptions;
-use super::fixture::TRANSFER;
-use super::fixture::ZONE;
-use super::fixture::check_contains;
+use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::Validators;
-use super::validators::transfer_and_verify;
-use super::validators::validators_installed;
+use super::validators::{Validators, transfer_and_verify, validators_installed};
 
 #[test]
 fn compact_denials_validate_and_deny_no_other_name() -> anyhow::Result<()> {

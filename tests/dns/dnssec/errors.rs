@@ -4,18 +4,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, free_port};
 
-use super::fixture::SignedZoneFixture;
-use super::fixture::SignedZoneOptions;
-use super::fixture::ZONE;
-use super::fixture::check_contains;
+use super::fixture::{SignedZoneFixture, SignedZoneOptions, ZONE, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::Validators;
-use super::validators::validators_installed;
-use crate::support::needs_root;
-use crate::support::portolan;
+use super::validators::{Validators, validators_installed};
+use crate::support::{needs_root, portolan};
 
 /// Runs a command and checks that it prints `text` and exits with the expected success.
 fn assert_exits(

@@ -4,11 +4,9 @@ use anyhow::ensure;
 use portolan_testkit::wait::eventually;
 use serde_json::Value;
 
-use super::fixture::SignedZoneFixture;
-use super::fixture::check_contains;
+use super::fixture::{SignedZoneFixture, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::default_key;
-use super::validators::validators_installed;
+use super::validators::{default_key, validators_installed};
 use crate::observe::http::get;
 
 /// Fetches a path below `/api/v1/` and returns its JSON.

@@ -5,14 +5,11 @@ use std::net::SocketAddr;
 
 use anyhow::ensure;
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, Signal, free_port};
 use portolan_testkit::wait::eventually;
 
 use super::keys::DnssecKeyFiles;
-use super::validators::default_key;
-use super::validators::dig_in_zone;
+use super::validators::{default_key, dig_in_zone};
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
 use crate::observe::http::get;

@@ -3,8 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 
 /// The files of a DNSSEC key in a temporary directory.

@@ -3,18 +3,16 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::keys::DnssecKeyFiles;
-use super::keys::{self};
-use super::validators::Validators;
-use super::validators::dig_in_zone;
-use super::validators::validators_installed;
+use super::keys::{
+    DnssecKeyFiles, {self},
+};
+use super::validators::{Validators, dig_in_zone, validators_installed};
 use crate::cli::fixture::run;
 use crate::server::TestServer;
 use crate::support::needs;

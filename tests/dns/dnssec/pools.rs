@@ -8,11 +8,9 @@ use portolan_testkit::client::Query;
 use portolan_testkit::process::free_port;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::SignedZoneFixture;
-use super::fixture::check_contains;
+use super::fixture::{SignedZoneFixture, check_contains};
 use super::keys::DnssecKeyFiles;
-use super::validators::Validators;
-use super::validators::validators_installed;
+use super::validators::{Validators, validators_installed};
 use crate::dns::answer::addresses;
 
 const TARGETS: [&str; 3] = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];

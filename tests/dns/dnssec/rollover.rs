@@ -5,16 +5,9 @@ use std::process::Command;
 use anyhow::ensure;
 use portolan_testkit::wait::eventually;
 
-use super::fixture::SignedZoneFixture;
-use super::fixture::SignedZoneOptions;
-use super::fixture::TRANSFER;
-use super::fixture::check_contains;
-use super::keys::DnssecKeyFiles;
-use super::keys::run;
-use super::validators::Validators;
-use super::validators::transfer_and_verify;
-use super::validators::transfer_zone;
-use super::validators::validators_installed;
+use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, check_contains};
+use super::keys::{DnssecKeyFiles, run};
+use super::validators::{Validators, transfer_and_verify, transfer_zone, validators_installed};
 
 /// Waits until `published` DNSKEY records exist and exactly the keys in `signing` sign `rtype`.
 fn await_keys(

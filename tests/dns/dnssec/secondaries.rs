@@ -6,31 +6,18 @@ use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, clock, pause};
 use portolan_testkit::wait::eventually;
 
-use super::fixture::SignedZoneFixture;
-use super::fixture::SignedZoneOptions;
-use super::fixture::TRANSFER;
-use super::fixture::ZONE;
-use super::fixture::check_contains;
-use super::keys::DnssecKeyFiles;
-use super::keys::run;
-use super::validators::Validators;
-use super::validators::default_key;
-use super::validators::dig_in_zone;
-use super::validators::transfer_and_verify;
-use super::validators::transfer_zone;
-use super::validators::validators_installed;
+use super::fixture::{SignedZoneFixture, SignedZoneOptions, TRANSFER, ZONE, check_contains};
+use super::keys::{DnssecKeyFiles, run};
+use super::validators::{
+    Validators, default_key, dig_in_zone, transfer_and_verify, transfer_zone, validators_installed,
+};
 use crate::dns::clock::find_libfaketime;
 use crate::dns::docker_names::container;
-use crate::dns::transfers::peer::PeerKind;
-use crate::dns::transfers::peer::free_address;
-use crate::dns::transfers::peer::transfer;
+use crate::dns::transfers::peer::{PeerKind, free_address, transfer};
 use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
 use crate::support::portolan;

@@ -4,15 +4,12 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use tempfile::NamedTempFile;
 
-use super::keys::DnssecKeyFiles;
-use super::keys::run;
+use super::keys::{DnssecKeyFiles, run};
 use crate::dns::unbound::Unbound;
-use crate::support::dig;
-use crate::support::needs;
+use crate::support::{dig, needs};
 
 /// delv and Unbound, both set up to trust one key and to query one server.
 pub(super) struct Validators {

@@ -3,30 +3,22 @@
 use std::net::UdpSocket;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_proto::Flags;
-use portolan_proto::Rtype;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
+use portolan_proto::{Flags, Rtype};
+use portolan_testkit::process::{clock, free_port, pause};
 use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, time_limit};
 
 use super::metric_sum;
-use super::peer::PeerKind;
-use super::peer::SECRET;
-use super::peer::free_address;
+use super::peer::{PeerKind, SECRET, free_address};
 use crate::dns::answer::rcode;
 use crate::dns::docker_names::container;
 use crate::dns::upstream::ScriptedUpstream;
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;
-use crate::support::dig;
-use crate::support::portolan;
+use crate::support::{dig, portolan};
 
 /// The longest time that a change may take to reach every secondary.
 const PROPAGATION_DEADLINE: Duration = Duration::from_secs(7);

@@ -1,21 +1,14 @@
 //! Third-party servers that act as primaries and secondaries: BIND, NSD and Knot DNS.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
-use portolan_testkit::wait::TEST_TIMEOUT;
-use portolan_testkit::wait::eventually;
+use anyhow::{Context as _, ensure};
+use portolan_testkit::process::{ProcessBuilder, Signal, TestProcess, free_port};
+use portolan_testkit::wait::{TEST_TIMEOUT, eventually};
 
-use crate::support::dig;
-use crate::support::needs;
+use crate::support::{dig, needs};
 
 /// The secret of the TSIG key `xfr`, shared by all servers.
 pub(crate) const SECRET: &str = "6OLnCRQhIfpVsj4Ei8fAqYaAxYyrxj1lbyq8QNDBxfs=";

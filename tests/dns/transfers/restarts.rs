@@ -9,25 +9,17 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use anyhow::{Context as _, ensure};
+use hickory_proto::rr::{RData, RecordType};
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{TestProcess, pause};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use super::peer::NOTIFY;
-use super::peer::PeerKind;
-use super::peer::TransferPeer;
-use super::peer::free_address;
-use super::peer::transfer;
+use super::peer::{NOTIFY, PeerKind, TransferPeer, free_address, transfer};
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
 use crate::support::portolan;

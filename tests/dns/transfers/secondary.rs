@@ -3,34 +3,20 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
-use portolan_testkit::process::Signal;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::eventually_within;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{Signal, TestProcess, clock, free_port, pause};
+use portolan_testkit::wait::{eventually, eventually_within, time_limit};
 
 use super::metric_sum;
-use super::peer::NOTIFY;
-use super::peer::PeerKind;
-use super::peer::SECRET;
-use super::peer::free_address;
-use super::peer::transfer;
-use crate::dns::answer::addresses;
-use crate::dns::answer::ips;
-use crate::dns::answer::rcode;
+use super::peer::{NOTIFY, PeerKind, SECRET, free_address, transfer};
+use crate::dns::answer::{addresses, ips, rcode};
 use crate::observe::http::get;
 use crate::publish::fixture::soak_time;
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::portolan;
+use crate::support::{needs, portolan};
 
 /// Returns a zone file with the given serial and EXPIRE, in which `www` is 192.0.2.`last`.
 fn zone(serial: u32, expire: u32, last: u8) -> String {

@@ -4,24 +4,18 @@ use std::net::UdpSocket;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::OpCode;
+use anyhow::{Context as _, ensure};
+use hickory_proto::op::{Message, OpCode};
 use hickory_proto::rr::RData;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
+use portolan_testkit::process::{clock, pause};
 use portolan_testkit::wait::eventually;
 
-use super::peer::PeerKind;
-use super::peer::free_address;
+use super::peer::{PeerKind, free_address};
 use super::serve;
 use crate::dns::clock::find_libfaketime;
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
-use crate::support::dig;
-use crate::support::needs;
-use crate::support::portolan;
+use crate::support::{dig, needs, portolan};
 
 #[test]
 fn timing_hundred_containers_in_ten_seconds_cause_at_most_four_notifies() -> anyhow::Result<()> {

@@ -6,8 +6,7 @@ use portolan_proto::Rcode;
 use portolan_testkit::client::Query;
 use portolan_testkit::upstream::ReplyBuilder;
 
-use super::serve;
-use super::summarize;
+use super::{serve, summarize};
 use crate::console::fixture::EngineFixture;
 use crate::dns::upstream::ScriptedUpstream;
 

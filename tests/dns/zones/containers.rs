@@ -4,19 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::pause;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::process::{clock, pause};
+use portolan_testkit::wait::{eventually, time_limit};
 
-use super::ZONE_HEADER;
-use super::await_addresses;
-use super::summarize;
-use crate::dns::answer::addresses;
-use crate::dns::answer::ips;
+use super::{ZONE_HEADER, await_addresses, summarize};
+use crate::dns::answer::{addresses, ips};
 use crate::dns::docker_names::container;
 use crate::docker::fake::FakeEngine;
 use crate::server::TestServer;

@@ -5,31 +5,22 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::Query;
+use hickory_proto::rr::{RData, RecordType};
+use portolan_testkit::client::{DnsClient, Query};
 use portolan_testkit::exposition::sum;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{TestProcess, free_port};
 use portolan_testkit::wait::eventually;
 
 use crate::dns::answer::rcode;
-use crate::dns::dnssec::keys::DnssecKeyFiles;
-use crate::dns::dnssec::keys::run;
-use crate::dns::transfers::peer::PeerKind;
-use crate::dns::transfers::peer::SECRET;
-use crate::dns::transfers::peer::free_address;
+use crate::dns::dnssec::keys::{DnssecKeyFiles, run};
+use crate::dns::transfers::peer::{PeerKind, SECRET, free_address};
 use crate::dns::unbound::Unbound;
 use crate::observe::http::get;
-use crate::problems::await_cleared;
-use crate::problems::await_raised;
+use crate::problems::{await_cleared, await_raised};
 use crate::server::TestServer;
-use crate::support::needs;
-use crate::support::portolan;
+use crate::support::{needs, portolan};
 
 const ZONE: &str = "$TTL 300
 @        SOA   ns host 1 3600 600 86400 300

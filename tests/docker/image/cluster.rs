@@ -5,16 +5,13 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::super::engine::TestContainer;
-use super::super::machine::SimulatedHost;
-use super::super::machine::SimulatedLan;
-use super::super::upstream::OUTSIDE;
-use super::super::upstream::PublicUpstream;
+use super::super::machine::{SimulatedHost, SimulatedLan};
+use super::super::upstream::{OUTSIDE, PublicUpstream};
 use super::build::BuiltImage;
 use super::project::write_world_readable;
 

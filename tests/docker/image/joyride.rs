@@ -5,17 +5,14 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use portolan_testkit::process::clock;
-use portolan_testkit::wait::eventually;
-use portolan_testkit::wait::time_limit;
+use portolan_testkit::wait::{eventually, time_limit};
 use tempfile::TempDir;
 
 use super::super::engine::TestContainer;
 use super::super::joyride::COREFILE_CLUSTER;
-use super::super::machine::SimulatedHost;
-use super::super::machine::ensure_silence;
+use super::super::machine::{SimulatedHost, ensure_silence};
 use super::build::BuiltImage;
 
 /// Joyride's single-host Compose file, with the optional mount of Traefik's files enabled.

@@ -1,36 +1,21 @@
 //! Tests the image under a 50 MB memory limit with all memory-intensive loads at once.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::LoadGenerator;
-use portolan_testkit::client::LoadPlan;
-use portolan_testkit::client::Query;
-use portolan_testkit::process::clock;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_proto::{Name, Rtype};
+use portolan_testkit::client::{DnsClient, LoadGenerator, LoadPlan, Query};
+use portolan_testkit::process::{clock, free_port, pause};
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::runtime::Runtime;
 
 use super::project::ImageProject;
-use super::ready;
-use super::report;
+use super::{ready, report};
 
 /// A Compose file with host networking, so that the server can reach the fake upstream.
 const COMPOSE: &str = "\

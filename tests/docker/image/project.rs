@@ -2,15 +2,13 @@
 
 use std::fs;
 use std::fs::Permissions;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::rr::RecordType;
 use portolan_testkit::client::DnsClient;
 use portolan_testkit::process::clock;
@@ -18,8 +16,7 @@ use portolan_testkit::wait::eventually;
 use tempfile::TempDir;
 
 use super::super::engine::DockerEngine;
-use super::super::server::addresses;
-use super::super::server::ips;
+use super::super::server::{addresses, ips};
 use super::build::BuiltImage;
 
 /// A single-container Compose project that is taken down on drop.

@@ -1,17 +1,14 @@
 //! Tests of the Compose files in `deploy/`, run on simulated machines.
 
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 
 use super::super::engine::TestContainer;
-use super::super::machine::SimulatedHost;
-use super::super::machine::SimulatedLan;
+use super::super::machine::{SimulatedHost, SimulatedLan};
 
 /// The image name that the files use.
 const NAME: &str = "ghcr.io/portolan-dns/portolan:latest";

@@ -6,12 +6,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use portolan_testkit::kubernetes::kubeconfig;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::TestProcess;
-use portolan_testkit::process::free_port;
+use portolan_testkit::process::{ProcessBuilder, TestProcess, free_port};
 use portolan_testkit::wait::eventually_within;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// A Kubernetes control plane with only etcd and an API server, and no controllers.

@@ -6,9 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::ValueEnum as _;
-use portolan_cli::Shell;
-use portolan_cli::completion_script;
-use portolan_cli::definition;
+use portolan_cli::{Shell, completion_script, definition};
 
 fn main() -> anyhow::Result<()> {
     let directory = std::env::args_os().nth(1);

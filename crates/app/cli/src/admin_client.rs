@@ -3,20 +3,13 @@
 
 mod socket;
 
-use std::io::Read;
-use std::io::Write;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::ToSocketAddrs as _;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_daemon::ConfigOrigin;
-use portolan_daemon::ServerOptions;
-use portolan_telemetry::admin::RouteMethod;
-use portolan_telemetry::admin::SOCKET_PREFIX;
+use portolan_daemon::{ConfigOrigin, ServerOptions};
+use portolan_telemetry::admin::{RouteMethod, SOCKET_PREFIX};
 
 /// The timeout for each connect, read and write.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);

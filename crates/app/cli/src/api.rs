@@ -9,8 +9,7 @@ use portolan_telemetry::log;
 use serde::de::DeserializeOwned;
 
 use crate::admin_client::AdminTarget;
-use crate::terminal::is_plain;
-use crate::terminal::print;
+use crate::terminal::{is_plain, print};
 
 /// The arguments that select a running server and the output format.
 #[derive(Debug, clap::Args)]

@@ -21,20 +21,13 @@ mod wan;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::Arg;
-use clap::CommandFactory as _;
-use clap::FromArgMatches as _;
-use clap::Parser;
-use clap::Subcommand;
+use clap::{Arg, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use portolan_daemon::ServerOptions;
 
 use crate::api::ServerArgs;
-use crate::exit::fail;
-use crate::exit::finish;
-use crate::exit::report;
+use crate::exit::{fail, finish, report};
 use crate::go_flags;
-use crate::terminal::print;
-use crate::terminal::print_error;
+use crate::terminal::{print, print_error};
 
 /// A DNS server for container hosts.
 #[derive(Debug, Parser)]

@@ -16,8 +16,7 @@ mod terminal;
 use std::process::ExitCode;
 
 use self::command::Cli;
-pub use self::command::completions::Shell;
-pub use self::command::completions::script as completion_script;
+pub use self::command::completions::{Shell, script as completion_script};
 pub use self::command::definition;
 use self::terminal::print_error;
 

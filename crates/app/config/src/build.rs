@@ -3,34 +3,22 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use portolan_proto::Name;
-
-use crate::catalog;
-use crate::directive::ServerBlock;
-use crate::directive::log;
-use crate::directive::root;
-use crate::misplaced;
-use crate::misplaced::CODE_FENCE_ERROR;
-use crate::misplaced::is_fence;
-use crate::validate::dnssec;
-use crate::validate::k8s_gateway;
-use crate::validate::zone;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::environment::Env;
 use portolan_corefile::key;
-use portolan_corefile::key::ServerBlockKey;
-use portolan_corefile::key::root_key;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
+use portolan_corefile::key::{ServerBlockKey, root_key};
+use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::scope::BlockSetup;
 use portolan_corefile::suggestion::suggestion;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawBlock, RawDirective, Token};
 use portolan_corefile::words::is_true;
-use portolan_corefile::zone::ZoneSpec;
-use portolan_corefile::zone::is_preferred_syntax;
+use portolan_corefile::zone::{ZoneSpec, is_preferred_syntax};
+use portolan_proto::Name;
+
+use crate::directive::{ServerBlock, log, root};
+use crate::misplaced::{CODE_FENCE_ERROR, is_fence};
+use crate::validate::{dnssec, k8s_gateway, zone};
+use crate::{catalog, misplaced};
 
 /// Builds a typed server block. Errors go to `sink`, and the result is valid only if there were
 /// none.

@@ -1,8 +1,8 @@
 //! The names of supported directives, and advice for unsupported ones.
 
-use crate::directive::FORMS;
-use crate::directive::form_of;
 use portolan_corefile::token::RawDirective;
+
+use crate::directive::{FORMS, form_of};
 
 /// Returns the names of all supported directives, sorted.
 pub fn directive_names() -> Vec<&'static str> {

@@ -13,23 +13,15 @@ mod toml;
 
 use std::sync::Arc;
 
-use crate::config::ValidatedConfig;
-use crate::convert::group::DirectiveGroup;
-use crate::convert::group::comparable;
-use crate::directive::ServerBlock;
-use crate::directive::console;
-use crate::lint;
-use crate::load::LoadOptions;
-use crate::load::LoadedConfig;
-use crate::load::load_corefile;
-use crate::load::load_toml;
-use crate::parser;
-use crate::proxy;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::ConfigErrors;
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigError, ConfigErrors, Diagnostics};
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::token::RawBlock;
+
+use crate::config::ValidatedConfig;
+use crate::convert::group::{DirectiveGroup, comparable};
+use crate::directive::{ServerBlock, console};
+use crate::load::{LoadOptions, LoadedConfig, load_corefile, load_toml};
+use crate::{lint, parser, proxy};
 
 /// The result of converting a configuration between Corefile and TOML.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,16 +1,13 @@
 //! The digest of a configuration, used to detect changes.
 
 use std::fmt::Write as _;
-use std::hash::BuildHasher as _;
-use std::hash::RandomState;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
 use portolan_corefile::position::Located;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawBlock, Token};
 use portolan_server::tsig;
-use sha2::Digest as _;
-use sha2::Sha512;
+use sha2::{Digest as _, Sha512};
 
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::ClusterSecret;

@@ -32,9 +32,7 @@ mod validate;
 
 pub use catalog::directive_names;
 pub use config::ValidatedConfig;
-pub use convert::ConvertedConfig;
-pub use convert::corefile_to_toml;
-pub use convert::toml_to_corefile;
+pub use convert::{ConvertedConfig, corefile_to_toml, toml_to_corefile};
 pub use directive::ServerBlock;
 pub use directive::console::*;
 pub use directive::docker_cluster::*;
@@ -44,29 +42,19 @@ pub use directive::log::*;
 pub use directive::prometheus::*;
 pub use directive::ready::*;
 pub use directive::reload::*;
-pub use load::BUILTIN_COREFILE;
-pub use load::LoadOptions;
-pub use load::LoadedConfig;
-pub use load::decode_config_text;
-pub use load::load_builtin;
-pub use load::load_corefile;
-pub use load::load_toml;
-pub use portolan_corefile::address::AddressError;
-pub use portolan_corefile::address::ListenAddress;
-pub use portolan_corefile::diagnostic::ConfigError;
-pub use portolan_corefile::diagnostic::ConfigErrors;
-pub use portolan_corefile::diagnostic::ConfigWarning;
-pub use portolan_corefile::diagnostic::IgnoredDirective;
-pub use portolan_corefile::diagnostic::IgnoredExtent;
-pub use portolan_corefile::environment::Env;
-pub use portolan_corefile::environment::Environment;
+pub use load::{
+    BUILTIN_COREFILE, LoadOptions, LoadedConfig, decode_config_text, load_builtin, load_corefile,
+    load_toml,
+};
+pub use portolan_corefile::address::{AddressError, ListenAddress};
+pub use portolan_corefile::diagnostic::{
+    ConfigError, ConfigErrors, ConfigWarning, IgnoredDirective, IgnoredExtent,
+};
+pub use portolan_corefile::environment::{Env, Environment};
 pub use portolan_corefile::fallthrough::Fallthrough;
 pub use portolan_corefile::host_ip::HostAddresses;
-pub use portolan_corefile::key::DEFAULT_PORT;
-pub use portolan_corefile::key::Scheme;
-pub use portolan_corefile::key::ServerBlockKey;
-pub use portolan_corefile::position::Located;
-pub use portolan_corefile::position::SourcePosition;
+pub use portolan_corefile::key::{DEFAULT_PORT, Scheme, ServerBlockKey};
+pub use portolan_corefile::position::{Located, SourcePosition};
 pub use portolan_corefile::secrets::Secrets;
 pub use portolan_corefile::unknown_action::UnknownAction;
 pub use reachability::StageInfo;

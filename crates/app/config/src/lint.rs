@@ -6,13 +6,12 @@
 
 use std::net::Ipv6Addr;
 
-use crate::directive::form_of;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
 use portolan_corefile::normalize;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawBlock, RawDirective, Token};
+
+use crate::directive::form_of;
 
 /// The type of the items in an argument list, which determines the checks that apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,43 +2,27 @@
 
 use std::sync::Arc;
 
-use crate::build::build;
-use crate::build::refuse_unknown;
-use crate::config::ValidatedConfig;
-use crate::digest::digest;
-use crate::lint;
-use crate::misplaced;
-use crate::misplaced::ConfigFormat;
-use crate::overlap;
-use crate::parser::parse;
-use crate::proxy;
-use crate::reachability;
-use crate::toml;
-use crate::validate::docker_cluster;
-use crate::validate::external_dns_docker;
-use crate::validate::listener;
-use crate::validate::pool;
-use crate::validate::publish;
-use crate::validate::sources;
-use crate::validate::tls;
-use crate::validate::transfer;
-use crate::validate::tsig;
-use crate::validate::wan_address;
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::budget;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::ConfigErrors;
-use portolan_corefile::diagnostic::ConfigWarning;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::diagnostic::IgnoredDirective;
-use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::diagnostic::{
+    ConfigError, ConfigErrors, ConfigWarning, Diagnostics, IgnoredDirective, IgnoredExtent,
+};
 use portolan_corefile::environment::Env;
 use portolan_corefile::key::DEFAULT_PORT;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
-use portolan_corefile::secrets::SecretScanningEnv;
-use portolan_corefile::secrets::Secrets;
+use portolan_corefile::position::{Located, SourcePosition};
+use portolan_corefile::secrets::{SecretScanningEnv, Secrets};
 use portolan_corefile::token::RawBlock;
+
+use crate::build::{build, refuse_unknown};
+use crate::config::ValidatedConfig;
+use crate::digest::digest;
+use crate::misplaced::ConfigFormat;
+use crate::parser::parse;
+use crate::validate::{
+    docker_cluster, external_dns_docker, listener, pool, publish, sources, tls, transfer, tsig,
+    wan_address,
+};
+use crate::{lint, misplaced, overlap, proxy, reachability, toml};
 
 /// The inputs for loading a configuration, other than its text.
 #[derive(Clone, Copy)]

@@ -4,13 +4,12 @@
 //! These checks only run if there are errors already. Errors that result from the wrong format are
 //! suppressed.
 
-use crate::directive::FORMS;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::ConfigErrors;
+use portolan_corefile::diagnostic::{ConfigError, ConfigErrors};
 use portolan_corefile::form::MISPLACED_PROPERTY_HINT;
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
+
+use crate::directive::FORMS;
 
 /// The file format of a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,15 +1,11 @@
 //! Detects conflicts between server blocks: a zone served twice on one listener, or a port that one
 //! block binds to specific addresses and another to all.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::key::Scheme;
-use portolan_corefile::key::ServerBlockKey;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::key::{Scheme, ServerBlockKey};
+use portolan_corefile::position::{Located, SourcePosition};
 use portolan_proto::Name;
 use portolan_server::bind::BindTarget;
 

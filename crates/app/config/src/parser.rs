@@ -16,17 +16,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::parser::stream::TokenStream;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::env::EnvExpansion;
-use portolan_corefile::env::expand_all;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::env::{EnvExpansion, expand_all};
 use portolan_corefile::environment::Env;
 use portolan_corefile::lexer::lex;
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawBlock, RawDirective, Token};
+
+use crate::parser::stream::TokenStream;
 
 /// Parses the server blocks of a Corefile, expanding environment variable references.
 pub(crate) fn parse(file: &str, text: &str, env: Env<'_>, sink: &mut Diagnostics) -> Vec<RawBlock> {

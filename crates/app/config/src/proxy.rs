@@ -1,9 +1,7 @@
 //! Translates CoreDNS's obsolete `proxy` directive to `forward`.
 
 use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::RawProperty;
+use portolan_corefile::token::{RawBlock, RawDirective, RawProperty};
 
 /// Rewrites every `proxy` directive to `forward`, with a warning.
 pub(crate) fn translate_to_forward(blocks: &mut [RawBlock], sink: &mut Diagnostics) {

@@ -21,9 +21,7 @@ use portolan_proto::Name;
 
 use self::reach::ReachabilityModel;
 pub(crate) use self::shadow::find_shadowed;
-use crate::directive::DirectiveOccurrence;
-use crate::directive::DirectiveRole;
-use crate::directive::ServerBlock;
+use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
 
 /// A description of one stage of a server block, including whether queries can reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]

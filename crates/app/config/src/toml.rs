@@ -11,19 +11,17 @@ mod source;
 
 use std::sync::Arc;
 
-use ::toml::de::DeTable;
-use ::toml::de::DeValue;
-use ::toml::de::Error;
+use ::toml::de::{DeTable, DeValue, Error};
 pub(crate) use directive::property_keys;
-use toml_parser::lexer::TokenKind;
-
-use crate::directive::form_of;
-use crate::toml::source::TomlSource;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::env::EnvExpansion;
 use portolan_corefile::environment::Env;
 use portolan_corefile::form::TomlShape;
 use portolan_corefile::token::RawBlock;
+use toml_parser::lexer::TokenKind;
+
+use crate::directive::form_of;
+use crate::toml::source::TomlSource;
 
 /// Parses the server blocks of a TOML file, expanding environment variable references.
 pub(crate) fn parse(

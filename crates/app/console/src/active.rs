@@ -7,11 +7,9 @@ mod rewrites;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use arc_swap::ArcSwap;
-use arc_swap::Guard;
+use arc_swap::{ArcSwap, Guard};
 use portolan_problems::ProblemReporter;
 use portolan_server::RuntimeBlock;
 use portolan_table::LayerId;
@@ -20,9 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use self::block::ActiveBlock;
-use self::inspector::EngineHandle;
-use self::inspector::SourceInfo;
-use self::inspector::SourceInspector;
+use self::inspector::{EngineHandle, SourceInfo, SourceInspector};
 
 /// A shared handle to the active configuration, which each reload replaces.
 #[derive(Clone, Default)]

@@ -1,8 +1,7 @@
 //! The JSON types of the API. Fields are only ever added.
 
 use portolan_publish::PublicationItem;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::status::problems::item::ProblemItem;
 

@@ -8,24 +8,18 @@ pub(crate) mod similar;
 mod steps;
 mod unsigned;
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use portolan_proto::Rtype;
-use portolan_server::ListenAddr;
-use portolan_server::QueryTrace;
-use portolan_server::TraceRequest;
-use portolan_server::TraceResult;
+use portolan_server::{ListenAddr, QueryTrace, TraceRequest, TraceResult};
 use portolan_telemetry::admin::AdminRequest;
 
 use self::diagnose::diagnose;
 use self::facts::collect::CollectedFacts;
 use crate::Console;
-use crate::api::ExplainedQuery;
-use crate::api::Explanation;
+use crate::api::{ExplainedQuery, Explanation};
 use crate::http::parameters;
-use crate::http::parameters::ExplainParams;
-use crate::http::parameters::ParameterError;
+use crate::http::parameters::{ExplainParams, ParameterError};
 use crate::status::problems;
 
 /// The client address assumed for requests over the local socket.

@@ -10,22 +10,14 @@ pub(crate) mod url;
 use std::future::ready;
 use std::pin::Pin;
 
-use portolan_telemetry::admin::AdminRequest;
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::AdminRoute;
-use portolan_telemetry::admin::EndpointKind;
-use portolan_telemetry::admin::RouteAccess;
-use portolan_telemetry::admin::RouteHandler;
-use portolan_telemetry::admin::RouteMethod;
+use portolan_telemetry::admin::{
+    AdminRequest, AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 use serde::Serialize;
 
 use self::parameters::ParameterError;
 use crate::Console;
-use crate::page::HEALTHY_ICON;
-use crate::page::OPENAPI;
-use crate::page::SCRIPT;
-use crate::page::STYLE;
-use crate::page::UNHEALTHY_ICON;
+use crate::page::{HEALTHY_ICON, OPENAPI, SCRIPT, STYLE, UNHEALTHY_ICON};
 use crate::status::wan;
 
 /// A boxed future that produces an HTTP response.

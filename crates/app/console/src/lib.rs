@@ -43,43 +43,24 @@ use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::active::ActiveConfig;
-pub use self::active::ConfigLayout;
 pub use self::active::block::ActiveBlock;
-pub use self::active::inspector::EngineHandle;
-pub use self::active::inspector::SourceInfo;
-pub use self::active::inspector::SourceInspector;
-pub use self::active::inspector::derived;
-pub use self::api::ExplainedQuery;
-pub use self::api::Explanation;
-pub use self::api::ExplanationStep;
-pub use self::api::NameChangeItem;
-pub use self::api::RecordItem;
-pub use self::api::RecordOwner;
-pub use self::api::SecondaryCause;
-pub use self::api::SourceItem;
-pub use self::api::TopName;
-pub use self::api::UpstreamItem;
+pub use self::active::inspector::{EngineHandle, SourceInfo, SourceInspector, derived};
+pub use self::active::{ActiveConfig, ConfigLayout};
+pub use self::api::{
+    ExplainedQuery, Explanation, ExplanationStep, NameChangeItem, RecordItem, RecordOwner,
+    SecondaryCause, SourceItem, TopName, UpstreamItem,
+};
 pub use self::http::access::ConsoleAccess;
-pub use self::http::flush::ActiveCaches;
-pub use self::http::flush::FlushReport;
-pub use self::http::flush::flush_path;
-pub use self::http::flush::flush_route;
+pub use self::http::flush::{ActiveCaches, FlushReport, flush_path, flush_route};
 pub use self::http::list::ListPage;
 pub use self::http::url::escaped;
-pub use self::status::pools::item::PoolHostItem;
-pub use self::status::pools::item::PoolItem;
-pub use self::status::pools::item::PoolTargetItem;
-pub use self::status::pools::item::show_pools;
+pub use self::status::pools::item::{PoolHostItem, PoolItem, PoolTargetItem, show_pools};
 pub use self::status::problems::item::ProblemItem;
 pub use self::status::summary::ServerStatus;
 pub use self::status::traffic::TrafficHistory;
-pub use self::status::wan::wan_page_route;
-pub use self::status::wan::wan_raw_route;
+pub use self::status::wan::{wan_page_route, wan_raw_route};
 pub use self::text::columns::table;
-pub use self::text::terminal::show_explanation;
-pub use self::text::terminal::show_records;
-pub use self::text::terminal::show_status;
+pub use self::text::terminal::{show_explanation, show_records, show_status};
 
 /// The request handler of the console and the API. Clones share their state.
 #[derive(Clone)]

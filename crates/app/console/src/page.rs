@@ -7,25 +7,14 @@ mod view;
 use std::net::IpAddr;
 
 use askama::Template;
-use portolan_publish::PublicationItem;
-use portolan_publish::PublisherZoneStatus;
+use portolan_publish::{PublicationItem, PublisherZoneStatus};
 
-use self::chart::ChartMarker;
-use self::chart::ChartSample;
-use self::chart::chart;
-pub(crate) use self::view::ChangeLine;
-use self::view::Headline;
-use self::view::LegendEntry;
-use self::view::PageLayout;
-use self::view::RecordLine;
-use self::view::StepLine;
-pub(crate) use self::view::UpstreamLine;
-use self::view::link;
-use crate::api::Explanation;
-use crate::api::RecordItem;
+use self::chart::{ChartMarker, ChartSample, chart};
+pub(crate) use self::view::{ChangeLine, UpstreamLine};
+use self::view::{Headline, LegendEntry, PageLayout, RecordLine, StepLine, link};
+use crate::api::{Explanation, RecordItem};
 use crate::http::list::ListPage;
-use crate::status::summary::NO_NAMES;
-use crate::status::summary::ServerStatus;
+use crate::status::summary::{NO_NAMES, ServerStatus};
 use crate::text::count;
 
 /// The style sheet of the console.
@@ -274,10 +263,7 @@ pub(crate) const MAX_CHANGES: usize = 5;
 mod tests {
     use super::*;
     use crate::ProblemItem;
-    use crate::api::ExplainedQuery;
-    use crate::api::ExplanationStep;
-    use crate::api::RecordOwner;
-    use crate::api::SecondaryCause;
+    use crate::api::{ExplainedQuery, ExplanationStep, RecordOwner, SecondaryCause};
 
     #[test]
     fn the_total_accounts_for_duplicates_and_zones() {

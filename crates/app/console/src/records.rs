@@ -8,30 +8,22 @@ pub(crate) mod search;
 pub(crate) mod unreachable;
 mod zones;
 
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::RowExplanation;
-use portolan_table::RowListing;
-use portolan_table::TableSnapshot;
-use portolan_telemetry::admin::AdminRequest;
-use portolan_telemetry::admin::AdminResponse;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{RowExplanation, RowListing, TableSnapshot};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
-use self::filter::RecordFilter;
-use self::filter::RecordPageBuilder;
+use self::filter::{RecordFilter, RecordPageBuilder};
 use self::hidden::RowsOfName;
 use self::owner::owner;
 use self::search::RowMatcher;
 use self::zones::ZoneRecords;
 use crate::Console;
 use crate::active::ConfigLayout;
-use crate::api::RecordItem;
-use crate::api::RecordOwner;
-use crate::http::json;
+use crate::api::{RecordItem, RecordOwner};
 use crate::http::list::ListPage;
-use crate::http::parameters;
+use crate::http::{json, parameters};
 
 impl Console {
     /// Returns the requested records with an entity tag, or "not modified" if the client's tag is

@@ -7,8 +7,7 @@ pub(crate) mod zones;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_table::NameCounts;
-use portolan_table::SourceGroup;
+use portolan_table::{NameCounts, SourceGroup};
 
 use crate::Console;
 use crate::api::SourceItem;

@@ -15,18 +15,15 @@ pub(crate) mod wan;
 
 use portolan_cluster::MemberStatus;
 use portolan_forward::UpstreamStatus;
-use portolan_table::NameCounts;
-use portolan_table::SourceGroup;
+use portolan_table::{NameCounts, SourceGroup};
 use portolan_telemetry::readiness::ReadinessStatus as Readiness;
 
 use self::series::series;
-use self::summary::ServerStatus;
-use self::summary::StatusOverview;
+use self::summary::{ServerStatus, StatusOverview};
 use self::traffic::TrafficHistory;
 use self::upstreams::upstreams;
 use crate::Console;
-use crate::text::elapsed_since;
-use crate::text::format_timestamp;
+use crate::text::{elapsed_since, format_timestamp};
 
 impl Console {
     /// Returns the server's current status.

@@ -4,15 +4,13 @@ pub(crate) mod age;
 pub(crate) mod columns;
 pub(crate) mod terminal;
 
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use portolan_proto::Name;
 use portolan_table::change_history::now;
 use portolan_table::is_reverse;
 
-use crate::api::RecordItem;
-use crate::api::RecordOwner;
+use crate::api::{RecordItem, RecordOwner};
 
 /// Joins items into an English list such as `a, b and c`.
 pub(crate) fn join_list(parts: &[String]) -> String {

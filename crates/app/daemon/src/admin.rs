@@ -3,9 +3,7 @@
 mod members;
 mod version;
 
-use portolan_console::flush_route;
-use portolan_console::wan_page_route;
-use portolan_console::wan_raw_route;
+use portolan_console::{flush_route, wan_page_route, wan_raw_route};
 use portolan_telemetry::admin::AdminRoute;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;

@@ -7,22 +7,16 @@ mod problems;
 
 use std::fs;
 use std::io::ErrorKind;
-use std::net::IpAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_config::Located;
-use portolan_config::ValidatedConfig;
+use portolan_config::{Located, ValidatedConfig};
 use portolan_forward::HostInterfaceAddress;
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
-use portolan_server::Server;
-use portolan_server::bind;
-use portolan_server::bind::Bind;
-use portolan_server::bind::BindTarget;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use portolan_problems::{Problem, ProblemReporter};
+use portolan_server::bind::{Bind, BindTarget};
+use portolan_server::{Server, bind};
+use tokio::time::{Instant, sleep_until};
 
 /// The interval at which the host's addresses are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -9,15 +9,9 @@ mod finding;
 use std::collections::BTreeSet;
 
 use anyhow::Context as _;
-use portolan_authority::dnssec;
-use portolan_authority::file;
-use portolan_config::ConfigWarning;
-use portolan_config::LoadedConfig;
-use portolan_config::Scheme;
-use portolan_config::SourcePosition;
-use portolan_config::ValidatedConfig;
-use portolan_forward::ForwardConfig;
-use portolan_forward::UpstreamConfig;
+use portolan_authority::{dnssec, file};
+use portolan_config::{ConfigWarning, LoadedConfig, Scheme, SourcePosition, ValidatedConfig};
+use portolan_forward::{ForwardConfig, UpstreamConfig};
 use portolan_server::bind;
 use prometheus::Registry;
 

@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use portolan_cluster as cluster;
-use portolan_config::DockerCluster;
-use portolan_config::ServerBlock;
+use portolan_config::{DockerCluster, ServerBlock};
 use portolan_corefile::location::ConfigLocation;
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use tokio::sync::watch;

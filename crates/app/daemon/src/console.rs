@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_console::Console;
-use portolan_console::ConsoleHandles;
-use portolan_console::TrafficHistory;
+use portolan_console::{Console, ConsoleHandles, TrafficHistory};
 use portolan_table::change_history::now;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;

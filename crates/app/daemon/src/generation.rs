@@ -18,13 +18,10 @@ use tokio_util::sync::CancellationToken;
 
 use self::build::GenerationBuilder;
 pub(crate) use self::next::ListenPlan;
-use self::next::PendingGeneration;
-use self::next::RetainedState;
-use crate::clusters;
-use crate::pools;
+use self::next::{PendingGeneration, RetainedState};
 use crate::services::SharedServices;
 use crate::source::RunningSource;
-use crate::wan;
+use crate::{clusters, pools, wan};
 
 /// The running state of one configuration.
 pub(crate) struct Generation {

@@ -1,27 +1,12 @@
 //! Connects the server's query and error hooks to the `log`, `dnstap` and `errors` directives.
 
 use portolan_config as config;
-use portolan_dnstap::DnstapLogger;
-use portolan_dnstap::DnstapOutputs;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::ErrorLog;
-use portolan_server::QueryEvent;
-use portolan_server::QueryLog;
-use portolan_server::Transport;
-use portolan_telemetry::errors::ConsolidateRule;
-use portolan_telemetry::errors::ErrorLogLevel;
-use portolan_telemetry::errors::ErrorReporter;
-use portolan_telemetry::errors::QueryFailure;
+use portolan_dnstap::{DnstapLogger, DnstapOutputs};
+use portolan_proto::{Message, Name, Query, Rcode, Rtype, Section};
+use portolan_server::{ErrorLog, QueryEvent, QueryLog, Transport};
+use portolan_telemetry::errors::{ConsolidateRule, ErrorLogLevel, ErrorReporter, QueryFailure};
 use portolan_telemetry::query_log;
-use portolan_telemetry::query_log::QueryLogEntry;
-use portolan_telemetry::query_log::QueryLogFormat;
-use portolan_telemetry::query_log::ResponseClass;
-use portolan_telemetry::query_log::ResponseType;
+use portolan_telemetry::query_log::{QueryLogEntry, QueryLogFormat, ResponseClass, ResponseType};
 
 /// The query loggers of a server block, each of which receives every query.
 pub(crate) struct QueryLogs(Vec<Box<dyn QueryLog>>);

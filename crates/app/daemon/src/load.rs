@@ -2,14 +2,11 @@
 
 mod secrets;
 
-use std::fmt;
-use std::fs;
 use std::path::Path;
+use std::{fmt, fs};
 
 use portolan_config as config;
-use portolan_config::ConvertedConfig;
-use portolan_config::Environment;
-use portolan_config::LoadedConfig;
+use portolan_config::{ConvertedConfig, Environment, LoadedConfig};
 
 pub use self::secrets::redact;
 use crate::options::ServerOptions;

@@ -10,16 +10,12 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_config::ValidatedConfig;
-use portolan_docker::HostIps;
-use portolan_docker::LostAddresses;
-use portolan_forward::HostInterfaceAddress;
-use portolan_forward::NeighborNetworks;
-use portolan_server::HostNetworks;
-use portolan_server::bind;
+use portolan_docker::{HostIps, LostAddresses};
+use portolan_forward::{HostInterfaceAddress, NeighborNetworks};
 use portolan_server::bind::BindTarget;
+use portolan_server::{HostNetworks, bind};
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

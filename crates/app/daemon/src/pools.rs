@@ -1,12 +1,10 @@
 //! Activates the pools of a configuration and their cluster voting.
 
-use portolan_target::HealthBallot;
-use portolan_target::PeerVotes;
+use portolan_target::{HealthBallot, PeerVotes};
 use tokio_util::sync::CancellationToken;
 
 use crate::clusters::RunningMember;
-use crate::source::RunningSource;
-use crate::source::SourceServices;
+use crate::source::{RunningSource, SourceServices};
 
 /// Serves the pools among `sources`. They exchange health votes in the first of `clusters` until
 /// `stop` is cancelled.

@@ -2,15 +2,11 @@
 
 use std::io;
 use std::io::ErrorKind;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
-use portolan_server::BindError;
-use portolan_server::ListenAddr;
-use portolan_server::ListenScheme;
+use portolan_server::{BindError, ListenAddr, ListenScheme};
 use portolan_telemetry::admin;
-use portolan_telemetry::admin::AdminEndpoint;
-use portolan_telemetry::admin::EndpointKind;
+use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 
 use crate::location::ListenerLocations;
 

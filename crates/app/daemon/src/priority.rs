@@ -4,13 +4,9 @@
 //! The priority is lowered only after startup, because startup waits only briefly for names and the
 //! core may be busy with other work.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use rustix::process::Pid;
-use rustix::process::getpriority_process;
-use rustix::process::setpriority_process;
+use rustix::process::{Pid, getpriority_process, setpriority_process};
 use rustix::thread::gettid;
 
 /// The amount added to the nice value of the low-priority threads (nice(2)).

@@ -18,26 +18,14 @@ mod container;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
-use anyhow::anyhow;
-use anyhow::bail;
-use nix::unistd::AccessFlags;
-use nix::unistd::Gid;
-use nix::unistd::Uid;
-use nix::unistd::access;
-use nix::unistd::getgroups;
-use nix::unistd::setgroups;
-use nix::unistd::setresgid;
-use nix::unistd::setresuid;
-use rustix::thread::CapabilitySet;
-use rustix::thread::CapabilitySets;
-use rustix::thread::capabilities;
-use rustix::thread::set_capabilities;
-use rustix::thread::set_keep_capabilities;
-use rustix::thread::set_no_new_privs;
+use anyhow::{Context as _, anyhow, bail};
+use nix::unistd::{AccessFlags, Gid, Uid, access, getgroups, setgroups, setresgid, setresuid};
+use rustix::thread::{
+    CapabilitySet, CapabilitySets, capabilities, set_capabilities, set_keep_capabilities,
+    set_no_new_privs,
+};
 
 use self::account::UserAccount;
 use self::container::is_main_process;

@@ -2,22 +2,17 @@
 
 use std::backtrace::Backtrace;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use portolan_config::LoadedConfig;
-use portolan_config::ReportLevel;
-use portolan_config::ValidatedConfig;
+use portolan_config::{LoadedConfig, ReportLevel, ValidatedConfig};
 use portolan_telemetry::log;
 use portolan_telemetry::log::LogGuard;
-use portolan_telemetry::metrics::BuildInfo;
-use portolan_telemetry::metrics::MetricsRegistry;
+use portolan_telemetry::metrics::{BuildInfo, MetricsRegistry};
 use prometheus::IntCounter;
 use tokio::runtime::Builder;
 use tracing::Level;
 
-use crate::options::LogFormat;
-use crate::options::ServerOptions;
+use crate::options::{LogFormat, ServerOptions};
 use crate::version;
 
 /// Initializes logging from the options and the configuration.

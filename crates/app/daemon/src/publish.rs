@@ -1,9 +1,7 @@
 //! Connects the `publish` directives of a server block to its sources.
 
-use portolan_config::Located;
-use portolan_config::ServerBlock;
-use portolan_publish::DesiredCollector;
-use portolan_publish::PlannedPublisher;
+use portolan_config::{Located, ServerBlock};
+use portolan_publish::{DesiredCollector, PlannedPublisher};
 use portolan_target::AddressTarget;
 
 use crate::source::RunningSource;

@@ -3,25 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
-use portolan_config::ServerBlock;
-use portolan_config::ValidatedConfig;
+use anyhow::{Context as _, bail, ensure};
+use portolan_config::{ServerBlock, ValidatedConfig};
 use portolan_proto::Name;
-use portolan_publish::Publish;
-use portolan_publish::RunResult;
+use portolan_publish::{Publish, RunResult};
 use portolan_table::DesiredState;
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
-use tokio::runtime::Builder;
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle};
 
 use crate::load::ConfigOrigin;
 use crate::options::ServerOptions;
 use crate::process;
-use crate::publish::collector;
-use crate::publish::primary_source;
+use crate::publish::{collector, primary_source};
 use crate::services::SharedServices;
 use crate::source::RunningSource;
 

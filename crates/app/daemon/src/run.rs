@@ -7,54 +7,36 @@ mod problems;
 mod reload;
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_config::LoadedConfig;
-use portolan_config::ValidatedConfig;
+use portolan_config::{LoadedConfig, ValidatedConfig};
 use portolan_problems::ProblemReporter;
-use portolan_telemetry::admin::AdminServer;
-use portolan_telemetry::admin::AdminServices;
-use portolan_telemetry::admin::PreparedEndpoints;
+use portolan_telemetry::admin::{AdminServer, AdminServices, PreparedEndpoints};
 use portolan_telemetry::errors::GoDuration;
 use portolan_telemetry::log::LogGuard;
 use portolan_telemetry::readiness::Readiness;
 use tokio::runtime::Runtime;
 use tokio::time::MissedTickBehavior;
 
-use self::digests::ConfigDigests;
-use self::digests::ReloadCounters;
+use self::digests::{ConfigDigests, ReloadCounters};
 use self::listeners::ListenerLog;
 use crate::bindings::BindWatcher;
-use crate::generation::Generation;
-use crate::generation::ListenPlan;
+use crate::generation::{Generation, ListenPlan};
 use crate::load::ConfigOrigin;
-use crate::location::ListenerLocations;
-use crate::location::block_key;
+use crate::location::{ListenerLocations, block_key};
 use crate::options::ServerOptions;
 use crate::port_conflict;
 use crate::priority::LowPriorityThreads;
-use crate::privileges::PrivilegeDrop;
-use crate::privileges::PrivilegeDropResult;
-use crate::process::banner;
-use crate::process::debug;
-use crate::process::hook_panics;
-use crate::process::metrics;
-use crate::process::runtime;
-use crate::process::stacktrace;
-use crate::process::start_log;
-use crate::process::warn;
-use crate::services::SharedServices;
-use crate::services::cores;
-use crate::signals::SignalListener;
-use crate::signals::SignalRequest;
+use crate::privileges::{PrivilegeDrop, PrivilegeDropResult};
+use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, start_log, warn};
+use crate::services::{SharedServices, cores};
+use crate::signals::{SignalListener, SignalRequest};
 
 /// The time that sources may delay the first answer. Names that load later are served once they
 /// arrive.

@@ -6,36 +6,27 @@ use portolan_authority::ZoneServices;
 use portolan_basic::CounterRegistry;
 use portolan_certificates::CertificateWatcher;
 use portolan_cluster::ActiveClusters;
-use portolan_console::ActiveCaches;
-use portolan_console::ActiveConfig;
-use portolan_console::ConsoleAccess;
+use portolan_console::{ActiveCaches, ActiveConfig, ConsoleAccess};
 use portolan_dnstap::DnstapOutputs;
 use portolan_forward as forward;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
 use portolan_publish::Publishers;
-use portolan_server::ClientLimits;
-use portolan_server::RefusedClientLog;
-use portolan_server::Server;
-use portolan_table::RecordTable;
-use portolan_table::TableBuilder;
+use portolan_server::{ClientLimits, RefusedClientLog, Server};
 use portolan_table::writer::BuilderHandle;
+use portolan_table::{RecordTable, TableBuilder};
 use portolan_telemetry::metrics::MetricsRegistry;
 use portolan_telemetry::readiness::Readiness;
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntGaugeVec, Opts, Registry};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::memory;
 use crate::network::NetworkMonitor;
-use crate::source::LayerAllocator;
-use crate::source::SourceDirectives;
-use crate::source::SourceServices;
+use crate::source::{LayerAllocator, SourceDirectives, SourceServices};
 use crate::version::BUILD_TIME;
 
 /// The process-wide services that outlive reloads and are shared by all generations.
@@ -191,9 +182,7 @@ impl SharedServices {
 /// Raises the soft limit on open files to the hard limit if possible, and returns the resulting
 /// limit.
 fn raise_descriptor_limit() -> u64 {
-    use nix::sys::resource::Resource;
-    use nix::sys::resource::getrlimit;
-    use nix::sys::resource::setrlimit;
+    use nix::sys::resource::{Resource, getrlimit, setrlimit};
     match getrlimit(Resource::RLIMIT_NOFILE) {
         Ok((soft, hard)) if soft < hard => {
             // The soft limit only protects old programs that use select(2).

@@ -51,8 +51,7 @@ impl SourceDirectives {
 
 #[cfg(test)]
 mod tests {
-    use portolan_config::LoadOptions;
-    use portolan_config::load_corefile;
+    use portolan_config::{LoadOptions, load_corefile};
 
     use super::*;
 

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use portolan_server::StartupProgress;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

@@ -3,11 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_certificates::CertificateWatcher;
-use portolan_certificates::ClientAuth;
-use portolan_certificates::ServerTls;
-use portolan_client::authorities;
-use portolan_client::system_authorities;
+use portolan_certificates::{CertificateWatcher, ClientAuth, ServerTls};
+use portolan_client::{authorities, system_authorities};
 use portolan_server::tls;
 use portolan_server::tls::Tls;
 

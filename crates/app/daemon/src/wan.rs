@@ -3,16 +3,10 @@
 use std::sync::Arc;
 
 use portolan_console::ConfigLayout;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_proto::address_from_rdata;
-use portolan_table::RecordTable;
-use portolan_table::TableSnapshot;
-use portolan_table::writer::BuilderHandle;
-use portolan_table::writer::TableObserver;
-use portolan_target::PublicAddresses;
-use portolan_target::PublicRecord;
-use portolan_target::RecordSyncState;
+use portolan_proto::{Name, Rtype, address_from_rdata};
+use portolan_table::writer::{BuilderHandle, TableObserver};
+use portolan_table::{RecordTable, TableSnapshot};
+use portolan_target::{PublicAddresses, PublicRecord, RecordSyncState};
 use portolan_wan::WanMonitor;
 use tokio::sync::Notify;
 

@@ -1,9 +1,7 @@
 //! Caddy's data directory: `certificates/ISSUER/NAME/NAME.crt`, and `NAME.key` beside it.
 
-use std::fs;
-use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::CertificateLoadError;
 

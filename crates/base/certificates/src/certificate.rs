@@ -2,15 +2,12 @@
 
 use std::net::IpAddr;
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
 
 use portolan_client::IdentityPaths;
 use tokio_rustls::rustls::sign::CertifiedKey;
-use x509_cert::certificate::CertificateInner;
-use x509_cert::certificate::Raw;
+use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode as _;
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;

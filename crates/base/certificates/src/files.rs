@@ -1,14 +1,11 @@
 //! Files that stay readable after the process has dropped root privileges.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::fs::File;
-use std::fs::Metadata;
-use std::io;
+use std::fs::{File, Metadata};
 use std::io::Seek as _;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::CertificateLoadError;
 

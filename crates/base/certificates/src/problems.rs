@@ -2,12 +2,9 @@
 
 use std::io::ErrorKind;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 
-use crate::CertificateLoadError;
-use crate::CertificateSource;
-use crate::CertificateWarning;
+use crate::{CertificateLoadError, CertificateSource, CertificateWarning};
 
 pub(crate) const NO_CERTIFICATE: ProblemKind = ProblemKind::warning("no_certificate");
 pub(crate) const BAD_CERTIFICATE_FILE: ProblemKind = ProblemKind::warning("bad_certificate_file");

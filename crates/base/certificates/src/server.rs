@@ -5,20 +5,16 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use tokio_rustls::rustls;
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::crypto::ring::kx_group;
-use tokio_rustls::rustls::server::ClientHello;
-use tokio_rustls::rustls::server::ResolvesServerCert;
-use tokio_rustls::rustls::server::VerifierBuilderError;
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::server::{
+    ClientHello, ResolvesServerCert, VerifierBuilderError, WebPkiClientVerifier,
+};
 use tokio_rustls::rustls::sign::CertifiedKey;
+use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
-use crate::CertificateStore;
-use crate::ServerCertificate;
 use crate::key_log::KeyLogFile;
+use crate::{CertificateStore, ServerCertificate};
 
 /// The TLS configuration and certificates of one listener.
 #[derive(Debug)]

@@ -1,17 +1,12 @@
 //! The sources from which certificates are loaded.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use portolan_client::IdentityPaths;
 
-use crate::CertificateLoadError;
-use crate::ServerCertificate;
-use crate::caddy;
 use crate::certificate::CertificateEntry;
-use crate::files::FileStamp;
-use crate::files::OpenFiles;
-use crate::traefik;
+use crate::files::{FileStamp, OpenFiles};
+use crate::{CertificateLoadError, ServerCertificate, caddy, traefik};
 
 /// The location from which server certificates are loaded.
 #[derive(Clone, Debug, PartialEq, Eq)]

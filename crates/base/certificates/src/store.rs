@@ -1,18 +1,12 @@
 //! The in-memory certificates of one source.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
 
-use crate::CertificateLoadError;
-use crate::CertificateSource;
-use crate::ServerCertificate;
-use crate::files::FileStamp;
-use crate::files::OpenFiles;
-use crate::problems;
+use crate::files::{FileStamp, OpenFiles};
+use crate::{CertificateLoadError, CertificateSource, ServerCertificate, problems};
 
 /// The in-memory certificates of one source. A certificate that fails to load never replaces a
 /// working one.

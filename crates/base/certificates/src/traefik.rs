@@ -1,18 +1,16 @@
 //! Traefik's `acme.json`: certificates by resolver, each with its key, as base64 of PEM.
 
 use std::io::ErrorKind;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_client::IdentityPaths;
 use serde_json::Value;
 
-use crate::CertificateLoadError;
-use crate::ServerCertificate;
 use crate::certificate::CertificateEntry;
 use crate::files::OpenFiles;
+use crate::{CertificateLoadError, ServerCertificate};
 
 /// Reads all certificates in an `acme.json`.
 pub(crate) fn read(

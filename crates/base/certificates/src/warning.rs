@@ -1,16 +1,14 @@
 //! Detection of properties that make clients reject a certificate.
 
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use humantime::format_rfc3339_seconds;
 use portolan_client::system_authorities;
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::SignatureAlgorithm;
 use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::server::ParsedCertificate;
+use tokio_rustls::rustls::{RootCertStore, SignatureAlgorithm};
 
 use crate::ServerCertificate;
 
@@ -129,8 +127,7 @@ const APPLE_LIFETIME: Duration = Duration::from_hours(825 * 24);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::CertificateSource;
-    use crate::CertificateStore;
+    use crate::{CertificateSource, CertificateStore};
 
     #[test]
     fn the_last_tenth_of_the_validity_period_gives_a_warning() {

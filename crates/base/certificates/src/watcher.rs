@@ -1,40 +1,25 @@
 //! Polling of all certificate stores for changed files and approaching expiry.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::FileTypeExt as _;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::Once;
-use std::sync::PoisonError;
-use std::sync::Weak;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
+use std::time::{Duration, SystemTime};
 
 use portolan_problems::ProblemReporter;
-use prometheus::GaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{GaugeVec, Opts, Registry};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::error;
-use tracing::info;
-use tracing::warn;
+use tracing::{error, info, warn};
 
-use crate::CertificateLoadError;
-use crate::CertificateSource;
-use crate::CertificateStore;
-use crate::CertificateWarning;
-use crate::KeyLogFile;
-use crate::ServerCertificate;
-use crate::problems;
 use crate::warning::may_lack_intermediate;
+use crate::{
+    CertificateLoadError, CertificateSource, CertificateStore, CertificateWarning, KeyLogFile,
+    ServerCertificate, problems,
+};
 
 /// A poller that reloads certificate stores and reports expiry, for as long as each store is in
 /// use. Stores survive a reload, because by then the process may have lost access to their files.

@@ -1,11 +1,8 @@
 //! Reading of HTTP bodies with a size limit.
 
-use bytes::Buf as _;
-use bytes::Bytes;
-use bytes::BytesMut;
+use bytes::{Buf as _, Bytes, BytesMut};
 use http_body_util::BodyExt as _;
-use hyper::body::Body;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 
 use crate::HttpError;
 

@@ -3,22 +3,15 @@
 //! Files are in PEM format. Each error names the file and, where it is not obvious, the fix.
 
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tokio_rustls::rustls;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::ConfigBuilder;
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::WantsVerifier;
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::pki_types::PrivateKeyDer;
-use tokio_rustls::rustls::pki_types::pem;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::sign::CertifiedKey;
-use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
 /// The usual paths of the system's CA bundle.
 const SYSTEM_AUTHORITIES: &[&str] = &[
@@ -252,8 +245,7 @@ const MAX_FILE: u64 = 16 << 20;
 mod tests {
     use std::fs;
 
-    use portolan_testkit::tls::CertificateValidity;
-    use portolan_testkit::tls::TestAuthority;
+    use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 
     use super::*;
 

@@ -2,12 +2,10 @@
 
 use std::io;
 
-use hyper::Request;
-use hyper::Response;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::header::HOST;
-use hyper::header::HeaderValue;
+use hyper::header::{HOST, HeaderValue};
+use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -94,20 +92,12 @@ mod tests {
     use std::net::SocketAddr;
     use std::sync::Arc;
 
-    use portolan_testkit::tls::CertificateValidity;
-    use portolan_testkit::tls::TestAuthority;
-    use portolan_testkit::tls::TlsFront;
-    use tokio::io::AsyncReadExt as _;
-    use tokio::io::AsyncWriteExt as _;
-    use tokio::net::TcpListener;
-    use tokio::net::UnixListener;
+    use portolan_testkit::tls::{CertificateValidity, TestAuthority, TlsFront};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, UnixListener};
 
     use super::*;
-    use crate::ByteStream;
-    use crate::HostPort;
-    use crate::authorities;
-    use crate::client_config;
-    use crate::read_body;
+    use crate::{ByteStream, HostPort, authorities, client_config, read_body};
 
     #[tokio::test]
     async fn a_request_is_sent_over_a_unix_socket() {

@@ -17,21 +17,14 @@ mod http;
 mod trust;
 mod udp;
 
-pub use address::ByteStream;
-pub use address::HostPort;
-pub use address::ServerEndpoint;
+pub use address::{ByteStream, HostPort, ServerEndpoint};
 pub use backoff::Backoff;
-pub use body::BodyLines;
-pub use body::read_body;
-pub use certificates::CertificateError;
-pub use certificates::IdentityPaths;
-pub use certificates::authorities;
-pub use certificates::client_config;
-pub use certificates::client_config_with;
-pub use certificates::parse_authorities;
-pub use certificates::system_authorities;
+pub use body::{BodyLines, read_body};
+pub use certificates::{
+    CertificateError, IdentityPaths, authorities, client_config, client_config_with,
+    parse_authorities, system_authorities,
+};
 pub use get::GetRequest;
-pub use http::HttpClient;
-pub use http::HttpError;
+pub use http::{HttpClient, HttpError};
 pub use trust::TlsVerification;
 pub use udp::connect_udp;

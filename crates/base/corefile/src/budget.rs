@@ -5,11 +5,9 @@
 
 use ipnet::IpNet;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
+use crate::diagnostic::{ConfigError, Diagnostics};
 use crate::position::SourcePosition;
-use crate::token::RawBlock;
-use crate::token::Token;
+use crate::token::{RawBlock, Token};
 use crate::zone::reverse_zone_count;
 
 const MAX_WORDS: usize = 4_000_000;

@@ -5,8 +5,7 @@
 //! variable is unset or empty. An unquoted token whose value contains whitespace is split into
 //! several tokens.
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
+use crate::diagnostic::{ConfigError, Diagnostics};
 use crate::environment::Env;
 use crate::token::Token;
 

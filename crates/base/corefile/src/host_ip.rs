@@ -1,12 +1,14 @@
 //! The `host_ip` property and the `HOSTIP` variable.
 
+use std::net::IpAddr;
+
+use portolan_target::AddressTarget;
+use portolan_text::words;
+
 use crate::diagnostic::ConfigError;
 use crate::position::SourcePosition;
 use crate::scope::DirectiveScope;
 use crate::words::ArgumentCursor;
-use portolan_target::AddressTarget;
-use portolan_text::words;
-use std::net::IpAddr;
 
 /// The host addresses that the names of containers point to.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,13 +4,11 @@ use std::net::IpAddr;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
+use crate::diagnostic::{ConfigError, Diagnostics};
 use crate::position::Located;
 use crate::suggestion::suggestion;
 use crate::token::Token;
-use crate::zone::ZoneSpec;
-use crate::zone::expand;
+use crate::zone::{ZoneSpec, expand};
 
 /// The address of a server block: its protocol, zones and port.
 #[derive(Clone, Debug, PartialEq, Eq)]

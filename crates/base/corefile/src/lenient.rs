@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::IgnoredExtent;
+use crate::diagnostic::{ConfigError, IgnoredExtent};
 use crate::duration::SignedDuration;
 use crate::scope::DirectiveScope;
 use crate::suggestion::suggestion;
-use crate::token::RawDirective;
-use crate::token::Token;
+use crate::token::{RawDirective, Token};
 use crate::words::ArgumentCursor;
 use crate::zone::parse_zones;
 

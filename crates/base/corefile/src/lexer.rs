@@ -6,8 +6,7 @@
 use std::str::Chars;
 use std::sync::Arc;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
+use crate::diagnostic::{ConfigError, Diagnostics};
 use crate::foreign_syntax;
 use crate::position::SourcePosition;
 use crate::token::Token;

@@ -1,8 +1,8 @@
 //! The location of a directive, for errors that occur after the configuration is read.
 
-use crate::position::Located;
-use crate::position::SourcePosition;
 use std::fmt;
+
+use crate::position::{Located, SourcePosition};
 
 /// The position of a directive or a server block key in the configuration, displayed as an error
 /// prefix.

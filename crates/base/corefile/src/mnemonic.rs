@@ -1,8 +1,7 @@
 //! The names of types, classes and response codes that CoreDNS accepts.
 
 pub use portolan_expression::record_type;
-use portolan_proto::Class;
-use portolan_proto::Rcode;
+use portolan_proto::{Class, Rcode};
 
 /// Parses the mnemonic of a DNS class, such as `IN`.
 pub fn class(text: &str) -> Option<Class> {

@@ -2,9 +2,7 @@
 //! parser and `convert` expect.
 
 use crate::diagnostic::Diagnostics;
-use crate::token::RawDirective;
-use crate::token::RawProperty;
-use crate::token::Token;
+use crate::token::{RawDirective, RawProperty, Token};
 
 /// Normalizes the properties of a directive.
 pub fn properties(directive: &mut RawDirective, sink: &mut Diagnostics) {

@@ -1,8 +1,7 @@
 //! Source positions of configuration items.
 
 use std::fmt;
-use std::ops::Deref;
-use std::ops::DerefMut;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 /// A file, line and column in a configuration.

@@ -1,22 +1,15 @@
 //! The context in which directives are parsed, with helpers for common patterns.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use portolan_proto::Name;
 
-use crate::diagnostic::ConfigError;
-use crate::diagnostic::Diagnostics;
-use crate::diagnostic::IgnoredExtent;
+use crate::diagnostic::{ConfigError, Diagnostics, IgnoredExtent};
 use crate::environment::Env;
-use crate::form::DirectiveForm;
-use crate::form::MISPLACED_PROPERTY_HINT;
+use crate::form::{DirectiveForm, MISPLACED_PROPERTY_HINT};
 use crate::position::SourcePosition;
-use crate::token::RawBlock;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
-use crate::words::DirectiveInfo;
+use crate::token::{RawBlock, RawDirective, Token};
+use crate::words::{ArgumentCursor, DirectiveInfo};
 
 /// The context available while one directive of a server block is parsed.
 pub struct DirectiveScope<'a> {

@@ -7,8 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::environment::Env;
-use crate::environment::Environment;
+use crate::environment::{Env, Environment};
 
 /// The length of the substrings by which a random secret is recognized. Whole-word matching would
 /// fail, because messages shorten long words and split others at commas or slashes.

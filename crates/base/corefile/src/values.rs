@@ -1,16 +1,14 @@
 //! Readers for values that several directives accept: TTLs, networks, numbers and addresses.
 
-use crate::address::ListenAddress;
-use crate::address::split_host_port;
+use ipnet::IpNet;
+use portolan_expression::parse_range;
+
+use crate::address::{ListenAddress, split_host_port};
 use crate::diagnostic::ConfigError;
 use crate::position::Located;
 use crate::scope::DirectiveScope;
-use crate::token::RawDirective;
-use crate::token::Token;
-use crate::words::ArgumentCursor;
-use crate::words::parse_integer;
-use ipnet::IpNet;
-use portolan_expression::parse_range;
+use crate::token::{RawDirective, Token};
+use crate::words::{ArgumentCursor, parse_integer};
 
 /// Reads the next token as a TTL in seconds.
 pub fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {

@@ -10,9 +10,7 @@ use crate::duration::SignedDuration;
 use crate::form::DirectiveForm;
 use crate::size;
 use crate::suggestion::suggestion;
-use crate::token::RawDirective;
-use crate::token::RawProperty;
-use crate::token::Token;
+use crate::token::{RawDirective, RawProperty, Token};
 use crate::zone::parse_zones;
 
 /// A cursor over the arguments of a directive or property, with helpers that parse values and build

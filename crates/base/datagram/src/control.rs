@@ -1,9 +1,7 @@
 //! Encoding and decoding of socket control messages (cmsg(3)). Each has a length, a level, a type
 //! and data, padded to a multiple of the size of the length field.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use nix::libc;
 

@@ -18,11 +18,6 @@ mod control;
 mod receive;
 mod send;
 
-pub use control::LocalAddress;
-pub use control::SendControl;
-pub use receive::BatchReceiver;
-pub use receive::MAX_RECEIVE_BATCH;
-pub use receive::ReceivedDatagram;
-pub use send::BatchSender;
-pub use send::MAX_SEND_BATCH;
-pub use send::send_one;
+pub use control::{LocalAddress, SendControl};
+pub use receive::{BatchReceiver, MAX_RECEIVE_BATCH, ReceivedDatagram};
+pub use send::{BatchSender, MAX_SEND_BATCH, send_one};

@@ -225,20 +225,14 @@ const NO_PEER: libc::sockaddr_in6 = libc::sockaddr_in6 {
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
-    use std::net::SocketAddr;
+    use std::net::{Ipv4Addr, SocketAddr};
     use std::time::Duration;
 
-    use nix::sys::socket::SockaddrIn;
-    use nix::sys::socket::SockaddrIn6;
-    use nix::sys::socket::setsockopt;
-    use nix::sys::socket::sockopt;
+    use nix::sys::socket::{SockaddrIn, SockaddrIn6, setsockopt, sockopt};
 
     use super::*;
-    use crate::BatchSender;
-    use crate::SendControl;
     use crate::send::MAX_SEND_BATCH;
-    use crate::send_one;
+    use crate::{BatchSender, SendControl, send_one};
 
     #[test]
     fn the_address_length_is_that_of_sockaddr_in6() {

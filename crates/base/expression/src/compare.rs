@@ -2,15 +2,9 @@
 
 use std::net::IpAddr;
 
-use crate::ExpressionWarning;
-use crate::condition::ComparisonOp;
-use crate::condition::NumberOperand;
-use crate::condition::QueryCondition;
-use crate::condition::TextOperand;
-use crate::parse_range;
-use crate::property::ConnectionSide;
-use crate::property::TextProperty;
-use crate::record_type;
+use crate::condition::{ComparisonOp, NumberOperand, QueryCondition, TextOperand};
+use crate::property::{ConnectionSide, TextProperty};
+use crate::{ExpressionWarning, parse_range, record_type};
 
 /// A builder of comparisons that warns about literals that a query property can never equal.
 ///

@@ -7,9 +7,7 @@ use ipnet::IpNet;
 use regex::Regex;
 
 use crate::ExpressionInput;
-use crate::property::ConnectionSide;
-use crate::property::NumberProperty;
-use crate::property::TextProperty;
+use crate::property::{ConnectionSide, NumberProperty, TextProperty};
 
 /// A compiled boolean expression over the properties of a query.
 #[derive(Clone, Debug)]

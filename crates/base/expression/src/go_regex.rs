@@ -6,8 +6,7 @@
 
 use std::str::Chars;
 
-use regex::Regex;
-use regex::escape;
+use regex::{Regex, escape};
 
 use crate::regex_budget::compile;
 

@@ -1,23 +1,10 @@
 //! The expression parser, which type-checks tokens and compiles them to a condition.
 
-use crate::ExpressionError;
-use crate::ExpressionWarning;
-use crate::MAX_DEPTH;
 use crate::compare::ComparisonBuilder;
-use crate::compile_regex;
-use crate::condition::ComparisonOp;
-use crate::condition::MatchPosition;
-use crate::condition::NumberOperand;
-use crate::condition::QueryCondition;
-use crate::condition::TextOperand;
-use crate::lexer::Token;
-use crate::lexer::TokenKind;
-use crate::lexer::error;
-use crate::lexer::tokens;
-use crate::parse_range;
-use crate::property::ConnectionSide;
-use crate::property::NumberProperty;
-use crate::property::TextProperty;
+use crate::condition::{ComparisonOp, MatchPosition, NumberOperand, QueryCondition, TextOperand};
+use crate::lexer::{Token, TokenKind, error, tokens};
+use crate::property::{ConnectionSide, NumberProperty, TextProperty};
+use crate::{ExpressionError, ExpressionWarning, MAX_DEPTH, compile_regex, parse_range};
 
 /// `in` copies its left side for each item of the list, so nested lists grow exponentially.
 const MAX_GROWTH: usize = 32;

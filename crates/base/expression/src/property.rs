@@ -1,8 +1,7 @@
 //! The query properties that conditions can test.
 
 use std::borrow::Cow;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use portolan_proto::Query;
 

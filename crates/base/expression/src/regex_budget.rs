@@ -4,9 +4,7 @@
 
 use std::cell::Cell;
 
-use regex::Error;
-use regex::Regex;
-use regex::RegexBuilder;
+use regex::{Error, Regex, RegexBuilder};
 
 const MAX_TOTAL: usize = 256 << 20;
 

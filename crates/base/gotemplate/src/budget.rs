@@ -1,7 +1,6 @@
 //! The limit on the work of rendering a template.
 
-use crate::MAX_OUTPUT;
-use crate::TemplateErrorKind;
+use crate::{MAX_OUTPUT, TemplateErrorKind};
 
 /// The remaining work allowance of a render, in octets read, written or moved.
 #[derive(Debug)]

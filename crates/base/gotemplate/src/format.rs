@@ -1,8 +1,7 @@
 //! Formatting of values in Go's default format.
 
 use crate::TemplateErrorKind;
-use crate::budget::RenderBudget;
-use crate::budget::STEP_COST;
+use crate::budget::{RenderBudget, STEP_COST};
 use crate::value::TemplateValue;
 
 /// Appends a value, charging the budget as it goes, because lists may share items and print far

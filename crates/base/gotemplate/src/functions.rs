@@ -8,8 +8,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use crate::TemplateErrorKind;
-use crate::budget::RenderBudget;
-use crate::budget::STEP_COST;
+use crate::budget::{RenderBudget, STEP_COST};
 use crate::format::write_value;
 use crate::gaps::strip_markers;
 use crate::lex::parse_integer;

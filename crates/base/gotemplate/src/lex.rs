@@ -2,8 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::TemplateError;
-use crate::TemplateErrorKind;
+use crate::{TemplateError, TemplateErrorKind};
 
 /// A run of literal text or one action, with its line number.
 #[derive(Debug)]

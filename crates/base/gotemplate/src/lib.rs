@@ -33,15 +33,11 @@ mod render;
 mod tree;
 mod value;
 
-pub use gaps::UnresolvedValue;
-pub use gaps::UnresolvedValues;
-pub use gaps::is_marker;
+pub use gaps::{UnresolvedValue, UnresolvedValues, is_marker};
 pub use lex::parse_integer;
 pub use parse::Template;
 pub use render::RenderOutput;
-pub use value::TemplateValue;
-pub use value::ValueList;
-pub use value::ValueMap;
+pub use value::{TemplateValue, ValueList, ValueMap};
 
 /// The error for a template that cannot be parsed or rendered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

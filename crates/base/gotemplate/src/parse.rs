@@ -12,22 +12,10 @@
 use std::collections::HashMap;
 use std::vec;
 
-use crate::MAX_DEPTH;
-use crate::TemplateError;
-use crate::TemplateErrorKind;
-use crate::lex::SegmentKind;
-use crate::lex::SpacedToken;
-use crate::lex::TemplateSegment;
-use crate::lex::Token;
-use crate::lex::segments;
-use crate::tree::ArmKind;
-use crate::tree::BranchArm;
-use crate::tree::NodeList;
-use crate::tree::Operand;
-use crate::tree::OperandTerm;
-use crate::tree::Pipeline;
-use crate::tree::TemplateNode;
+use crate::lex::{SegmentKind, SpacedToken, TemplateSegment, Token, segments};
+use crate::tree::{ArmKind, BranchArm, NodeList, Operand, OperandTerm, Pipeline, TemplateNode};
 use crate::value::TemplateValue;
+use crate::{MAX_DEPTH, TemplateError, TemplateErrorKind};
 
 /// A parsed Go template, which can be rendered any number of times.
 #[derive(Debug)]

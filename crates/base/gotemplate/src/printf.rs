@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 use std::iter::repeat_n;
 
 use crate::TemplateErrorKind;
-use crate::budget::RenderBudget;
-use crate::budget::STEP_COST;
+use crate::budget::{RenderBudget, STEP_COST};
 use crate::format::write_value;
 use crate::gaps::is_marker;
 use crate::value::TemplateValue;

@@ -2,24 +2,13 @@
 
 use std::iter;
 
-use crate::MAX_DEPTH;
-use crate::MAX_OUTPUT;
-use crate::TemplateError;
-use crate::TemplateErrorKind;
-use crate::budget::RenderBudget;
-use crate::budget::STEP_COST;
+use crate::budget::{RenderBudget, STEP_COST};
 use crate::format::write_value;
-use crate::functions;
-use crate::gaps::UnresolvedValue;
-use crate::gaps::UnresolvedValues;
+use crate::gaps::{UnresolvedValue, UnresolvedValues};
 use crate::parse::Template;
-use crate::tree::ArmKind;
-use crate::tree::BranchArm;
-use crate::tree::Operand;
-use crate::tree::OperandTerm;
-use crate::tree::Pipeline;
-use crate::tree::TemplateNode;
+use crate::tree::{ArmKind, BranchArm, Operand, OperandTerm, Pipeline, TemplateNode};
 use crate::value::TemplateValue;
+use crate::{MAX_DEPTH, MAX_OUTPUT, TemplateError, TemplateErrorKind, functions};
 
 /// The output of a rendered template.
 #[derive(Debug)]

@@ -7,8 +7,7 @@
 #![forbid(unsafe_code)]
 
 use portolan_proto::Name;
-use psl::List;
-use psl::Psl as _;
+use psl::{List, Psl as _};
 
 /// The reason why a name is sensitive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -31,10 +31,6 @@ mod problem;
 mod registry;
 mod reporter;
 
-pub use self::problem::Problem;
-pub use self::problem::ProblemKind;
-pub use self::problem::Severity;
-pub use self::registry::ActiveProblem;
-pub use self::registry::MAX_PER_KIND;
-pub use self::reporter::ProblemReporter;
-pub use self::reporter::active;
+pub use self::problem::{Problem, ProblemKind, Severity};
+pub use self::registry::{ActiveProblem, MAX_PER_KIND};
+pub use self::reporter::{ProblemReporter, active};

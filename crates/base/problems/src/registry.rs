@@ -1,12 +1,10 @@
 //! The set of raised problems. It does no I/O and takes the time as an argument.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
-use crate::Problem;
-use crate::ProblemKind;
 use crate::problem::truncated;
+use crate::{Problem, ProblemKind};
 
 /// The maximum number of problems of one kind that one reporter can hold. Further ones are only
 /// logged.

@@ -1,22 +1,12 @@
 //! A component's access to the registry of the process, and the log lines that go with it.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Instant, SystemTime};
 
-use crate::ActiveProblem;
-use crate::MAX_PER_KIND;
-use crate::Problem;
-use crate::ProblemKind;
-use crate::Severity;
-use crate::registry::ClockReading;
-use crate::registry::ProblemRegistry;
-use crate::registry::ReporterId;
+use crate::registry::{ClockReading, ProblemRegistry, ReporterId};
+use crate::{ActiveProblem, MAX_PER_KIND, Problem, ProblemKind, Severity};
 
 static REGISTRY: Mutex<ProblemRegistry> = Mutex::new(ProblemRegistry::new());
 

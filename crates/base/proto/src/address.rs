@@ -1,7 +1,6 @@
 //! Classification of IP addresses by reachability: private, documentation or global (RFC 6890).
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// Returns whether an address is local to a host or a private network: loopback, link-local,
 /// private use (RFC 1918, RFC 4193) or [shared](is_shared). An IPv4-mapped IPv6 address is treated

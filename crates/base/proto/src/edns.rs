@@ -1,8 +1,6 @@
 //! The OPT pseudo-record (RFC 6891).
 
-use crate::Ede;
-use crate::Rcode;
-use crate::Rtype;
+use crate::{Ede, Rcode, Rtype};
 
 /// Option code of the name server identifier (RFC 5001 §2.3).
 pub const OPTION_NSID: u16 = 3;

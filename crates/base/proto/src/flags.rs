@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use crate::Opcode;
-use crate::Rcode;
+use crate::{Opcode, Rcode};
 
 /// The second 16 bits of a message header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,6 @@
 //! Parsing of host names that users write in container labels and routing rules.
 
-use crate::name::Name;
-use crate::name::NameError;
+use crate::name::{Name, NameError};
 
 /// The error for text that is not a valid host name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

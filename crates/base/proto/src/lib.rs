@@ -28,54 +28,26 @@ mod rrset;
 mod signature;
 mod simple_query;
 
-pub use address::address_from_rdata;
-pub use address::is_documentation;
-pub use address::is_global;
-pub use address::is_global_or_documentation;
-pub use address::is_private;
-pub use address::is_shared;
-pub use code::Class;
-pub use code::Ede;
-pub use code::Opcode;
-pub use code::Rcode;
-pub use code::Rtype;
-pub use code::UnknownMnemonic;
-pub use edns::Edns;
-pub use edns::EdnsOptions;
-pub use edns::EdnsReply;
-pub use edns::OPTION_EDE;
-pub use edns::OPTION_NSID;
-pub use edns::OPTION_SUBNET;
-pub use edns::OPTION_TCP_KEEPALIVE;
-pub use edns::append_options;
-pub use edns::write_option;
+pub use address::{
+    address_from_rdata, is_documentation, is_global, is_global_or_documentation, is_private,
+    is_shared,
+};
+pub use code::{Class, Ede, Opcode, Rcode, Rtype, UnknownMnemonic};
+pub use edns::{
+    Edns, EdnsOptions, EdnsReply, OPTION_EDE, OPTION_NSID, OPTION_SUBNET, OPTION_TCP_KEEPALIVE,
+    append_options, write_option,
+};
 pub use flags::Flags;
 pub use host_name::HostNameError;
-pub use message::Message;
-pub use message::MessageError;
-pub use message::Record;
-pub use message::Section;
-pub use name::MAX_LABEL;
-pub use name::MAX_NAME;
-pub use name::Name;
-pub use name::NameError;
+pub use message::{Message, MessageError, Record, Section};
+pub use name::{MAX_LABEL, MAX_NAME, Name, NameError};
 pub use octets::are_equal;
-pub use padding::OPTION_PADDING;
-pub use padding::pad;
+pub use padding::{OPTION_PADDING, pad};
 pub use qname::Qname;
-pub use query::HEADER_LEN;
-pub use query::Query;
-pub use query::QueryReadError;
+pub use query::{HEADER_LEN, Query, QueryReadError};
 pub use rdata::Rdata;
-pub use reply::DecodedReply;
-pub use reply::ReplyRecord;
-pub use response::NegativeSoa;
-pub use response::ResponseHeader;
-pub use response::ResponseWriter;
-pub use rrset::Rrset;
-pub use rrset::RrsetRef;
-pub use rrset::rotated;
-pub use signature::TsigFormatError;
-pub use signature::TsigRecord;
-pub use simple_query::SimpleOpt;
-pub use simple_query::SimpleQuery;
+pub use reply::{DecodedReply, ReplyRecord};
+pub use response::{NegativeSoa, ResponseHeader, ResponseWriter};
+pub use rrset::{Rrset, RrsetRef, rotated};
+pub use signature::{TsigFormatError, TsigRecord};
+pub use simple_query::{SimpleOpt, SimpleQuery};

@@ -8,21 +8,12 @@ mod validate;
 
 use smallvec::SmallVec;
 
-use crate::Class;
-use crate::Ede;
-use crate::Edns;
-use crate::Flags;
-use crate::HEADER_LEN;
-use crate::MAX_NAME;
-use crate::Name;
-use crate::OPTION_EDE;
-use crate::OPTION_TCP_KEEPALIVE;
-use crate::Qname;
-use crate::Rcode;
-use crate::Rtype;
 use crate::qname::name_length;
-use crate::query::RawRecord;
-use crate::query::skip_name;
+use crate::query::{RawRecord, skip_name};
+use crate::{
+    Class, Ede, Edns, Flags, HEADER_LEN, MAX_NAME, Name, OPTION_EDE, OPTION_TCP_KEEPALIVE, Qname,
+    Rcode, Rtype,
+};
 
 /// A response from another server in wire form, with its records indexed and its OPT record
 /// removed.

@@ -3,8 +3,7 @@
 
 use crate::Rtype;
 use crate::edns::write_option;
-use crate::query::HEADER_LEN;
-use crate::query::skip_name;
+use crate::query::{HEADER_LEN, skip_name};
 
 /// Option code of EDNS padding (RFC 7830 §3).
 pub const OPTION_PADDING: u16 = 12;

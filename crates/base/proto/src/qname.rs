@@ -2,10 +2,7 @@
 
 use std::fmt;
 
-use crate::MAX_LABEL;
-use crate::MAX_NAME;
-use crate::Name;
-use crate::name;
+use crate::{MAX_LABEL, MAX_NAME, Name, name};
 
 /// A query name in lower-case wire form, on the stack.
 #[derive(Clone, Copy)]

@@ -1,13 +1,6 @@
 //! Parsing of queries from clients.
 
-use crate::Class;
-use crate::Edns;
-use crate::Flags;
-use crate::MAX_NAME;
-use crate::Opcode;
-use crate::Qname;
-use crate::Rcode;
-use crate::Rtype;
+use crate::{Class, Edns, Flags, MAX_NAME, Opcode, Qname, Rcode, Rtype};
 
 /// Length of a message header in octets (RFC 1035 §4.1.1).
 pub const HEADER_LEN: usize = 12;

@@ -1,11 +1,8 @@
 //! The RDATA types that local sources can provide.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crate::Name;
-use crate::Rtype;
+use crate::{Name, Rtype};
 
 /// The RDATA of a record from a local source. Upstream responses are never decoded into this type;
 /// they stay in wire form.

@@ -1,15 +1,7 @@
 //! A decoded response whose records can be created and edited individually.
 
-use crate::Class;
-use crate::Flags;
-use crate::HEADER_LEN;
-use crate::Message;
-use crate::Name;
-use crate::Qname;
-use crate::Rcode;
-use crate::Rtype;
-use crate::Section;
 use crate::name::wire_is_within;
+use crate::{Class, Flags, HEADER_LEN, Message, Name, Qname, Rcode, Rtype, Section};
 
 /// A response decoded into individual records. Use this type to create or replace records; a
 /// [`Message`] keeps the octets as received.

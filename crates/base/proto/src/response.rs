@@ -1,17 +1,9 @@
 //! Writing a response.
 
-use crate::Class;
-use crate::EdnsReply;
-use crate::Flags;
-use crate::HEADER_LEN;
-use crate::MAX_NAME;
-use crate::Message;
-use crate::Name;
-use crate::Opcode;
-use crate::Query;
-use crate::Rcode;
-use crate::Rtype;
-use crate::Section;
+use crate::{
+    Class, EdnsReply, Flags, HEADER_LEN, MAX_NAME, Message, Name, Opcode, Query, Rcode, Rtype,
+    Section,
+};
 
 /// The response code and flags that the server sets in a response header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

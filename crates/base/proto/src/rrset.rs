@@ -3,9 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::Qname;
-use crate::Rdata;
-use crate::Rtype;
+use crate::{Qname, Rdata, Rtype};
 
 /// All records of one owner and type, encoded once so that answering only copies octets.
 ///

@@ -1,12 +1,8 @@
 //! Locating the TSIG record of a message (RFC 8945 §4.2).
 
-use crate::Class;
-use crate::HEADER_LEN;
-use crate::Name;
-use crate::Rtype;
 use crate::message::read_name;
-use crate::query::RawRecord;
-use crate::query::skip_name;
+use crate::query::{RawRecord, skip_name};
+use crate::{Class, HEADER_LEN, Name, Rtype};
 
 /// The TSIG record that ends a message.
 #[derive(Clone, Debug)]

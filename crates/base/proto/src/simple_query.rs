@@ -8,13 +8,7 @@
 //! [`Query::read`]: crate::Query::read
 //! [`ResponseWriter`]: crate::ResponseWriter
 
-use crate::EdnsOptions;
-use crate::Flags;
-use crate::HEADER_LEN;
-use crate::NegativeSoa;
-use crate::Qname;
-use crate::ResponseHeader;
-use crate::Rtype;
+use crate::{EdnsOptions, Flags, HEADER_LEN, NegativeSoa, Qname, ResponseHeader, Rtype};
 
 /// A query with one question of class IN and at most an OPT record, parsed for the fast path. The
 /// lower-case name is stored separately in a `Qname`.

@@ -3,8 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 
 /// A health check: the test that an address must pass to be considered up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,27 +11,13 @@ mod target;
 mod votes;
 mod wan;
 
-pub use check::CheckParseError;
-pub use check::CheckTiming;
-pub use check::HealthCheck;
-pub use check::HttpCheck;
-pub use pool::AddressSource;
-pub use pool::AllDownPolicy;
-pub use pool::MAX_HOST_ADDRESSES;
-pub use pool::MAX_POOL_TARGETS;
-pub use pool::PoolDefinition;
-pub use pool::PoolTarget;
-pub use pool::SHORT_TTL;
-pub use target::AddressTarget;
-pub use target::PublicAddresses;
-pub use target::alias;
-pub use votes::HealthBallot;
-pub use votes::MAX_VOTES;
-pub use votes::PeerVotes;
-pub use votes::VoteTally;
-pub use wan::InterfaceAddress;
-pub use wan::PublicRecord;
-pub use wan::RecordSyncState;
-pub use wan::WanProtocol;
-pub use wan::WanServer;
-pub use wan::WanSettings;
+pub use check::{CheckParseError, CheckTiming, HealthCheck, HttpCheck};
+pub use pool::{
+    AddressSource, AllDownPolicy, MAX_HOST_ADDRESSES, MAX_POOL_TARGETS, PoolDefinition, PoolTarget,
+    SHORT_TTL,
+};
+pub use target::{AddressTarget, PublicAddresses, alias};
+pub use votes::{HealthBallot, MAX_VOTES, PeerVotes, VoteTally};
+pub use wan::{
+    InterfaceAddress, PublicRecord, RecordSyncState, WanProtocol, WanServer, WanSettings,
+};

@@ -6,10 +6,8 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::check::CheckTiming;
-use crate::check::HealthCheck;
-use crate::target::AddressTarget;
-use crate::target::alias;
+use crate::check::{CheckTiming, HealthCheck};
+use crate::target::{AddressTarget, alias};
 
 /// The configuration of a pool: a set of names that resolve to whichever of its targets are
 /// healthy.

@@ -1,8 +1,6 @@
 //! Address targets: fixed IP addresses and the `wan` keywords for the public address.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use portolan_proto::Name;

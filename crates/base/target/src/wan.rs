@@ -1,7 +1,6 @@
 //! Settings for discovering the public address, and the state of records that track it.
 
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
 use portolan_proto::Name;

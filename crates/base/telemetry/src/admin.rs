@@ -26,13 +26,13 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::io::ErrorKind;
-use std::io::{self};
-use std::net::Shutdown;
-use std::net::SocketAddr;
-use std::net::{self};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{
+    ErrorKind, {self},
+};
+use std::net::{
+    Shutdown, SocketAddr, {self},
+};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,8 +40,7 @@ use axum::Router;
 use prometheus::IntGauge;
 use socket2::Socket;
 use thiserror::Error;
-use tokio::net::TcpListener;
-use tokio::net::UnixListener;
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -49,22 +48,15 @@ use tracing::info;
 pub use self::access::AccessPolicy;
 use self::address::ListenAddress;
 pub use self::address::ListenAddressError;
-use self::connection::AcceptLoop;
-use self::connection::ListenSocket;
+use self::connection::{AcceptLoop, ListenSocket};
 use self::engine::AdminThread;
-use self::health::HealthMetrics;
-use self::health::HealthSelfCheck;
-pub use self::route::AdminRequest;
-pub use self::route::AdminResponse;
-pub use self::route::AdminRoute;
-pub use self::route::RouteAccess;
-pub use self::route::RouteHandler;
-pub use self::route::RouteMethod;
-pub use self::route::StreamEvent;
+use self::health::{HealthMetrics, HealthSelfCheck};
+pub use self::route::{
+    AdminRequest, AdminResponse, AdminRoute, RouteAccess, RouteHandler, RouteMethod, StreamEvent,
+};
 use self::sharing::ReusePortGuard;
 pub use self::socket::SOCKET_PREFIX;
-use crate::metrics::MetricsRegistry;
-use crate::metrics::prometheus;
+use crate::metrics::{MetricsRegistry, prometheus};
 use crate::readiness::Readiness;
 
 /// The HTTP server for the admin endpoints of the process: health, readiness, metrics and console.

@@ -33,12 +33,9 @@ use std::time::Duration;
 use thiserror::Error;
 use tracing::Level;
 use tracing::subscriber::SetGlobalDefaultError;
-use tracing_subscriber::Registry;
-use tracing_subscriber::filter::LevelFilter;
-use tracing_subscriber::filter::Targets;
-use tracing_subscriber::layer::Layer as _;
-use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::reload;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
+use tracing_subscriber::{Registry, reload};
 
 use self::layer::LogLineLayer;
 pub use self::layer::set_redactor;

@@ -9,12 +9,8 @@ mod callback;
 mod problems;
 mod process;
 
-pub use prometheus;
-use prometheus::IntCounter;
-use prometheus::IntGauge;
-use prometheus::Opts;
-pub use prometheus::Registry;
-use prometheus::TextEncoder;
+pub use prometheus::{self, Registry};
+use prometheus::{IntCounter, IntGauge, Opts, TextEncoder};
 
 pub use self::callback::CallbackMetric;
 use self::problems::ProblemCollector;

@@ -11,16 +11,10 @@ mod template;
 #[cfg(test)]
 mod tests;
 
-use tracing::Level;
-use tracing::enabled;
-use tracing::info;
+use tracing::{Level, enabled, info};
 
-pub use self::record::QueryLogEntry;
-pub use self::record::ResponseClass;
-pub use self::record::ResponseType;
-pub use self::template::COMBINED;
-pub use self::template::COMMON;
-pub use self::template::QueryLogFormat;
+pub use self::record::{QueryLogEntry, ResponseClass, ResponseType};
+pub use self::template::{COMBINED, COMMON, QueryLogFormat};
 use crate::log::QUERY_TARGET;
 
 /// Logs `record` with typed fields and the message rendered from `template`.

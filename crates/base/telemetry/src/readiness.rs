@@ -3,12 +3,8 @@
 //! Each component that must initialize first takes a [`ReadinessLatch`] and releases it when it is
 //! done. The server is ready while no latch is held, until it shuts down.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A handle to the readiness state of the process. Clones share the state.
 #[derive(Debug, Clone, Default)]

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::readiness::Readiness;
-use crate::readiness::ReadinessLatch;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+
+use crate::readiness::{Readiness, ReadinessLatch};
 
 /// Registers conditions that must hold before the server reports ready.
 #[derive(Debug)]

@@ -1,17 +1,10 @@
 //! A test of a whole process whose standard output is never read.
 
-use std::env;
-use std::process::Child;
-use std::process::Command;
-use std::process::ExitStatus;
-use std::process::Stdio;
-use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+use std::{env, thread};
 
-use portolan_telemetry::log::LogConfig;
-use portolan_telemetry::log::PLUGIN_TARGET;
-use portolan_telemetry::log::init;
+use portolan_telemetry::log::{LogConfig, PLUGIN_TARGET, init};
 use tracing::info;
 
 /// The process under test. It does nothing unless the `CHILD` variable is set.

@@ -1,9 +1,8 @@
 //! Base64 decoding for secrets, keys and zone files.
 
-use base64::Engine as _;
-use base64::alphabet;
 use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::PAD;
+use base64::{Engine as _, alphabet};
 
 /// Decodes base64 (RFC 4648 §4), or returns `None` if the text is invalid. Non-zero trailing bits
 /// are accepted, as in CoreDNS, because a hand-typed secret may have them.

@@ -3,12 +3,12 @@
 //! Opening a named pipe blocks until it has a writer, and a device may never end. Either would
 //! hold up a reload, and with it every later reload and the shutdown.
 
-use std::fs::File;
-use std::fs::Metadata;
-use std::fs::{self};
-use std::io::ErrorKind;
-use std::io::Read;
-use std::io::{self};
+use std::fs::{
+    File, Metadata, {self},
+};
+use std::io::{
+    ErrorKind, Read, {self},
+};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 

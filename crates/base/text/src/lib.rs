@@ -18,14 +18,9 @@ mod words;
 
 pub use decode::decode;
 pub use paste_errors::paste_error_hint;
-pub use pattern::NamePattern;
-pub use pattern::PatternSegment;
-pub use pattern::Placeholder;
+pub use pattern::{NamePattern, PatternSegment, Placeholder};
 pub use percent::percent_encoded;
-pub use selector::LabelSelector;
-pub use selector::SelectorError;
-pub use words::is_quote;
-pub use words::unquoted;
-pub use words::words;
+pub use selector::{LabelSelector, SelectorError};
+pub use words::{is_quote, unquoted, words};
 
 pub use self::base64::base64;

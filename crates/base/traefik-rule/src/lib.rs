@@ -12,8 +12,5 @@ mod error;
 mod rule;
 mod tokens;
 
-pub use error::MAX_DEPTH;
-pub use error::MAX_RULE;
-pub use error::RuleError;
-pub use rule::InvalidHostName;
-pub use rule::RouterRule;
+pub use error::{MAX_DEPTH, MAX_RULE, RuleError};
+pub use rule::{InvalidHostName, RouterRule};

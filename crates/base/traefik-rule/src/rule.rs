@@ -19,14 +19,10 @@ use std::collections::HashSet;
 use std::fmt;
 use std::fmt::Write as _;
 
-use portolan_proto::HostNameError;
-use portolan_proto::Name;
+use portolan_proto::{HostNameError, Name};
 
-use crate::error::MAX_DEPTH;
-use crate::error::MAX_RULE;
-use crate::error::RuleError;
-use crate::tokens::RuleLexer;
-use crate::tokens::Token;
+use crate::error::{MAX_DEPTH, MAX_RULE, RuleError};
+use crate::tokens::{RuleLexer, Token};
 
 /// The host names extracted from a Traefik router rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,7 @@
 //! The wall clock for callers that sign and verify. The rest of the crate takes the time as an
 //! argument.
 
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns the current Unix time in seconds, as TSIG records use it.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]

@@ -1,18 +1,12 @@
 //! The client side of TSIG: signing requests and verifying their responses.
 
-use portolan_proto::Flags;
-use portolan_proto::Rcode;
-use portolan_proto::TsigRecord;
+use portolan_proto::{Flags, Rcode, TsigRecord};
 use ring::hmac;
 
-use crate::FUDGE;
-use crate::TsigAlgorithm;
-use crate::TsigKey;
 use crate::key::constant_time_eq;
-use crate::record::TsigRdata;
-use crate::record::change_count;
-use crate::record::digest_mac;
+use crate::record::{TsigRdata, change_count, digest_mac};
 use crate::refusal::TsigErrorCode;
+use crate::{FUDGE, TsigAlgorithm, TsigKey};
 
 /// The client state of a TSIG exchange, which signs one request and verifies its response messages.
 #[derive(Clone, Debug)]

@@ -2,17 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use portolan_proto::Name;
-use portolan_proto::TsigRecord;
+use portolan_proto::{Name, TsigRecord};
 
-use crate::FUDGE;
-use crate::RejectedRequest;
-use crate::TsigAlgorithm;
-use crate::TsigKey;
-use crate::TsigSigner;
 use crate::key::constant_time_eq;
 use crate::record::TsigRdata;
 use crate::refusal::TsigErrorCode;
+use crate::{FUDGE, RejectedRequest, TsigAlgorithm, TsigKey, TsigSigner};
 
 /// The TSIG keys that a server accepts, indexed by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -16,11 +16,9 @@ mod record;
 mod refusal;
 mod signer;
 
-pub use algorithm::TsigAlgorithm;
-pub use algorithm::UnknownAlgorithm;
+pub use algorithm::{TsigAlgorithm, UnknownAlgorithm};
 pub use clock::unix_seconds;
-pub use exchange::TsigExchange;
-pub use exchange::TsigVerifyError;
+pub use exchange::{TsigExchange, TsigVerifyError};
 pub use key::TsigKey;
 pub use keys::TsigKeyring;
 pub use refusal::RejectedRequest;

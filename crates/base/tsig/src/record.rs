@@ -1,9 +1,6 @@
 //! Encoding and decoding of the TSIG record (RFC 8945 §4.2), and the input to its MAC.
 
-use portolan_proto::Class;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Class, HEADER_LEN, Name, Rtype};
 use ring::hmac;
 
 use crate::TsigAlgorithm;

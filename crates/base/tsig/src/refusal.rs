@@ -1,7 +1,6 @@
 //! Rejection of requests that fail TSIG verification, and the error response.
 
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{Name, Rcode};
 
 use crate::TsigSigner;
 use crate::record::TsigRdata;

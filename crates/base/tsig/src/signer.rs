@@ -2,12 +2,8 @@
 
 use portolan_proto::Name;
 
-use crate::FUDGE;
-use crate::TsigAlgorithm;
-use crate::TsigKey;
-use crate::record::TsigRdata;
-use crate::record::digest_mac;
-use crate::record::max_record_len;
+use crate::record::{TsigRdata, digest_mac, max_record_len};
+use crate::{FUDGE, TsigAlgorithm, TsigKey};
 
 /// A signer for the responses to one verified request, using that request's key.
 #[derive(Clone, Debug)]

@@ -5,8 +5,5 @@
 mod document;
 mod parse;
 
-pub use document::NodeId;
-pub use document::TooComplexError;
-pub use document::YamlDocument;
-pub use parse::YamlError;
-pub use parse::parse;
+pub use document::{NodeId, TooComplexError, YamlDocument};
+pub use parse::{YamlError, parse};

@@ -2,14 +2,9 @@
 
 use std::collections::HashMap;
 
-use saphyr_parser::Event;
-use saphyr_parser::Parser;
-use saphyr_parser::ScanError;
+use saphyr_parser::{Event, Parser, ScanError};
 
-use crate::document::NodeId;
-use crate::document::TooComplexError;
-use crate::document::YamlDocument;
-use crate::document::YamlNode;
+use crate::document::{NodeId, TooComplexError, YamlDocument, YamlNode};
 
 /// The error for text that cannot be parsed as a YAML document.
 #[derive(Debug, thiserror::Error)]

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Ede;
-use portolan_proto::Message;
-use portolan_proto::Rcode;
+use portolan_proto::{Ede, Message, Rcode};
 
 /// A response from an upstream or the cache, ready to be sent to the client.
 #[derive(Clone, Debug)]

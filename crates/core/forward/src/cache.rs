@@ -18,35 +18,22 @@ pub mod setup;
 mod store;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
-pub use config::CacheConfig;
-pub use config::CacheLabels;
-pub use config::CacheStoreConfig;
-pub use config::PrefetchConfig;
-pub use config::ServeStaleConfig;
-pub use config::StaleMode;
+pub use config::{
+    CacheConfig, CacheLabels, CacheStoreConfig, PrefetchConfig, ServeStaleConfig, StaleMode,
+};
 pub(crate) use entry::CacheEntry;
 pub(crate) use key::CacheKey;
 pub(crate) use lifetime::ResponseKind;
 pub use names::FlushSelector;
 pub use peek::PeekedAnswer;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Section;
+use portolan_proto::{Ede, Flags, Message, Name, Qname, Rcode, Section};
 use store::CacheStore;
 
-use crate::ForwardAnswer;
-use crate::ForwardContext;
-use crate::Question;
 use crate::metrics::CacheMetrics;
+use crate::{ForwardAnswer, ForwardContext, Question};
 
 /// The time for which our own failures are cached. It is the minimum that RFC 9520 §3.2 allows,
 /// because upstreams recover sooner than zones are repaired.

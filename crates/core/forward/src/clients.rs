@@ -1,7 +1,6 @@
 //! Access control: the clients that may use a `forward` stanza.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 

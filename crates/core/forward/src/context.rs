@@ -7,10 +7,9 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::ForwardFamilies;
-use crate::SocketBudget;
 use crate::clients::NeighborNetworks;
 use crate::sockets::SocketRegistry;
+use crate::{ForwardFamilies, SocketBudget};
 
 /// The default limit on queries waiting for upstreams, each of which uses about 10 kB. See
 /// [`ForwardContext::with_max_in_flight`].

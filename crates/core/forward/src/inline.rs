@@ -21,33 +21,23 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 
-use nix::sys::epoll::Epoll;
-use nix::sys::epoll::EpollCreateFlags;
-use nix::sys::epoll::EpollEvent;
+use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent};
 use portolan_proto::Message;
 use rustix::io::Errno;
-use rustix::net::RecvFlags;
-use rustix::net::SendFlags;
+use rustix::net::{RecvFlags, SendFlags};
 use slab::Slab;
-use socket::IdleSocketRef;
-use socket::InlineSocket;
-use socket::close;
+use socket::{IdleSocketRef, InlineSocket, close};
 use tokio::time::Instant;
-use upstream::InlineUpstream;
-use upstream::SentQueryRef;
+use upstream::{InlineUpstream, SentQueryRef};
 
-use crate::ForwardAnswer;
-use crate::Question;
-use crate::Resolver;
 use crate::metrics::LocalUpstreamMetrics;
 use crate::question::UpstreamHop;
-use crate::resolver::InlineQuery;
-use crate::resolver::InlineVerdict;
-use crate::resolver::UnfinishedQuery;
+use crate::resolver::{InlineQuery, InlineVerdict, UnfinishedQuery};
 use crate::upstream::Upstream;
 use crate::upstream::exchange::UDP_PAYLOAD;
 use crate::upstream::udp::StartedExchange;
 use crate::upstream::udp::idle::IdleSockets;
+use crate::{ForwardAnswer, Question, Resolver};
 
 /// Forwards queries over UDP for one worker thread, without tasks. `T` is the caller's state for
 /// each query.

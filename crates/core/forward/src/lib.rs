@@ -40,50 +40,26 @@ mod special_use;
 mod stanza;
 mod upstream;
 
-pub use answer::ForwardAnswer;
-pub use answer::ForwardError;
-pub use cache::CacheConfig;
-pub use cache::CacheHit;
-pub use cache::CacheLabels;
-pub use cache::CacheStoreConfig;
-pub use cache::FlushSelector;
-pub use cache::PeekedAnswer;
-pub use cache::PrefetchConfig;
-pub use cache::ResponseCache;
-pub use cache::ServeStaleConfig;
-pub use cache::StaleMode;
-pub use cache::setup as cache_setup;
-pub use clients::AllowFrom;
-pub use clients::AllowedClients;
-pub use clients::HostInterfaceAddress;
-pub use clients::NeighborNetworks;
-pub use config::DohMethod;
-pub use config::EncryptedTransport;
-pub use config::ForwardConfig;
-pub use config::HealthCheckConfig;
-pub use config::MAX_UPSTREAMS;
-pub use config::SelectionPolicy;
-pub use config::UpstreamConfig;
-pub use config::UpstreamTlsConfig;
-pub use context::ForwardContext;
-pub use context::MAX_IN_FLIGHT;
-pub use inline::InlineForwarder;
-pub use inline::InlineOutcome;
-pub use inline::InlineRequest;
+pub use answer::{ForwardAnswer, ForwardError};
+pub use cache::{
+    CacheConfig, CacheHit, CacheLabels, CacheStoreConfig, FlushSelector, PeekedAnswer,
+    PrefetchConfig, ResponseCache, ServeStaleConfig, StaleMode, setup as cache_setup,
+};
+pub use clients::{AllowFrom, AllowedClients, HostInterfaceAddress, NeighborNetworks};
+pub use config::{
+    DohMethod, EncryptedTransport, ForwardConfig, HealthCheckConfig, MAX_UPSTREAMS,
+    SelectionPolicy, UpstreamConfig, UpstreamTlsConfig,
+};
+pub use context::{ForwardContext, MAX_IN_FLIGHT};
+pub use inline::{InlineForwarder, InlineOutcome, InlineRequest};
 pub use metrics::ForwardFamilies;
-pub use question::Question;
-pub use question::Transport;
-pub use resolver::ForwardPreview;
-pub use resolver::ImmediateAnswer;
-pub use resolver::Resolver;
-pub use resolver::UnfinishedQuery;
+pub use question::{Question, Transport};
 pub use resolver::loops::QueryOrigin;
+pub use resolver::{ForwardPreview, ImmediateAnswer, Resolver, UnfinishedQuery};
 pub use sockets::SocketBudget;
-pub use stanza::ForwardStanza;
 pub use stanza::error::StanzaBuildError;
-pub use stanza::maintenance::PreviousStanzas;
-pub use stanza::maintenance::UnstartedStanza;
+pub use stanza::maintenance::{PreviousStanzas, UnstartedStanza};
 pub use stanza::origin::interface_index;
 pub use stanza::race::TOTAL_BUDGET;
-pub use stanza::setup as forward_setup;
+pub use stanza::{ForwardStanza, setup as forward_setup};
 pub use upstream::state::UpstreamStatus;

@@ -5,22 +5,16 @@ mod tally;
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cache::CacheFamilies;
-pub(crate) use cache::CacheMetrics;
-pub(crate) use cache::StoreMetrics;
+pub(crate) use cache::{CacheMetrics, StoreMetrics};
 use portolan_proto::Rcode;
-use prometheus::Histogram;
-use prometheus::HistogramOpts;
-use prometheus::HistogramVec;
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::Opts;
-use prometheus::Registry;
 use prometheus::core::Collector;
+use prometheus::{
+    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry,
+};
 pub(crate) use tally::LocalUpstreamMetrics;
 
 /// The Prometheus metric families of forwarding and caching. Clones share them.

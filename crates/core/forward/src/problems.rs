@@ -4,12 +4,11 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use tokio_rustls::rustls::CertificateError;
-use tokio_rustls::rustls::{self};
+use portolan_problems::{Problem, ProblemKind};
+use portolan_proto::{Name, Rcode};
+use tokio_rustls::rustls::{
+    CertificateError, {self},
+};
 
 use crate::upstream::error::ExchangeErrorKind;
 

@@ -2,21 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Class;
-use portolan_proto::Flags;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::MAX_NAME;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::OPTION_TCP_KEEPALIVE;
-use portolan_proto::Opcode;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rtype;
-use portolan_proto::append_options;
-use portolan_proto::write_option;
+use portolan_proto::{
+    Class, Flags, HEADER_LEN, MAX_NAME, Message, Name, OPTION_TCP_KEEPALIVE, Opcode, Qname, Query,
+    Rcode, ResponseWriter, Rtype, append_options, write_option,
+};
 
 /// A client's question, with the flags and options that shape the query to an upstream.
 ///

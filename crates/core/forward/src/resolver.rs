@@ -9,29 +9,20 @@ mod preview;
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use fetcher::UpstreamFetcher;
-use fetcher::clock;
-pub(crate) use inline_query::InlineQuery;
-pub(crate) use inline_query::InlineVerdict;
+use fetcher::{UpstreamFetcher, clock};
 pub use inline_query::UnfinishedQuery;
-use portolan_proto::Qname;
-use portolan_proto::Rtype;
+pub(crate) use inline_query::{InlineQuery, InlineVerdict};
+use portolan_proto::{Qname, Rtype};
 pub use preview::ForwardPreview;
 
-use crate::CacheHit;
-use crate::ForwardAnswer;
-use crate::ForwardContext;
-use crate::ForwardError;
-use crate::ForwardStanza;
-use crate::QueryOrigin;
-use crate::Question;
-use crate::ResponseCache;
-use crate::cache::CacheEntry;
-use crate::cache::CacheLookup;
+use crate::cache::{CacheEntry, CacheLookup};
 use crate::resolver::loops::LoopDetector;
+use crate::{
+    CacheHit, ForwardAnswer, ForwardContext, ForwardError, ForwardStanza, QueryOrigin, Question,
+    ResponseCache,
+};
 
 /// Answers queries from the cache and from upstreams.
 ///

@@ -8,21 +8,13 @@
 //!
 //! Names from local sources are answered before a query gets here.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
-use portolan_proto::Class;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Class, Flags, Message, Name, Qname, Rcode, Rtype};
 
-use crate::ForwardAnswer;
-use crate::Question;
+use crate::{ForwardAnswer, Question};
 
 /// The purpose of a special-use zone, which determines how its names are answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

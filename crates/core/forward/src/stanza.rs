@@ -14,52 +14,27 @@ pub mod setup;
 mod upstreams;
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Section;
+use portolan_proto::{Message, Name, Qname, Rcode, Section};
 use smallvec::SmallVec;
 use tokio::time::Instant;
 use tokio_util::sync::DropGuard;
 
-use crate::ForwardAnswer;
-use crate::ForwardConfig;
-use crate::ForwardContext;
-use crate::ForwardError;
-use crate::MAX_UPSTREAMS;
-use crate::Question;
-use crate::StanzaBuildError;
-use crate::Transport;
-use crate::UpstreamStatus;
 use crate::clients::AllowedClients;
 use crate::problems::UpstreamOutage;
 use crate::special_use::SpecialUseKind;
 use crate::stanza::hedge::HedgeBudget;
-use crate::stanza::maintenance::PreviousStanzas;
-use crate::stanza::maintenance::UnstartedStanza;
-use crate::stanza::origin::SourceAddresses;
-use crate::stanza::origin::origins;
-use crate::stanza::origin::targets;
-use crate::stanza::policy::AttemptPlan;
-use crate::stanza::policy::PlannedAttempt;
-use crate::stanza::policy::UpstreamCandidate;
-use crate::stanza::race::HedgeTimer;
-use crate::stanza::race::LateAnswerHandler;
-use crate::stanza::race::NO_HEALTHY;
-use crate::stanza::race::TOTAL_BUDGET;
-use crate::stanza::race::UpstreamRace;
-use crate::stanza::race::is_repeat;
-use crate::stanza::race::triggers_failover;
+use crate::stanza::maintenance::{PreviousStanzas, UnstartedStanza};
+use crate::stanza::origin::{SourceAddresses, origins, targets};
+use crate::stanza::policy::{AttemptPlan, PlannedAttempt, UpstreamCandidate};
+use crate::stanza::race::{
+    HedgeTimer, LateAnswerHandler, NO_HEALTHY, TOTAL_BUDGET, UpstreamRace, is_repeat,
+    triggers_failover,
+};
 use crate::stanza::refusals::RefusedClients;
 use crate::stanza::upstreams::UpstreamSet;
 use crate::upstream::Upstream;
@@ -67,6 +42,10 @@ use crate::upstream::health::HealthState;
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp::StartedExchange;
+use crate::{
+    ForwardAnswer, ForwardConfig, ForwardContext, ForwardError, MAX_UPSTREAMS, Question,
+    StanzaBuildError, Transport, UpstreamStatus,
+};
 
 /// One `forward` directive at run time: the names that it matches and the upstreams that it
 /// queries.
@@ -568,9 +547,8 @@ mod tests {
     use tokio_util::task::TaskTracker;
 
     use super::*;
-    use crate::ForwardFamilies;
-    use crate::UpstreamConfig;
     use crate::stanza::resolv_conf::CHECK_INTERVAL;
+    use crate::{ForwardFamilies, UpstreamConfig};
 
     #[tokio::test(start_paused = true)]
     async fn upstreams_follow_changes_to_their_file() {

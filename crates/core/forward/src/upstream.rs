@@ -16,37 +16,25 @@ pub(crate) mod tls;
 pub(crate) mod transports;
 pub(crate) mod udp;
 
-use std::sync::Arc;
-use std::sync::Weak;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{Message, Name, Rcode};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::ForwardContext;
-use crate::Question;
-use crate::Transport;
-use crate::upstream::error::ExchangeError;
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
 use crate::upstream::evidence::SharedFailureEvidence;
-use crate::upstream::exchange::UDP_PAYLOAD;
-use crate::upstream::exchange::is_usable_rcode;
-use crate::upstream::health::HealthState;
-use crate::upstream::health::HealthTracker;
-use crate::upstream::health::SharedHealth;
+use crate::upstream::exchange::{UDP_PAYLOAD, is_usable_rcode};
+use crate::upstream::health::{HealthState, HealthTracker, SharedHealth};
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::state::LastFailure;
 use crate::upstream::target::UpstreamTarget;
-use crate::upstream::transports::SendOptions;
-use crate::upstream::transports::UpstreamTransports;
+use crate::upstream::transports::{SendOptions, UpstreamTransports};
 use crate::upstream::udp::StartedExchange;
+use crate::{ForwardContext, Question, Transport};
 
 /// The timeout for a control query.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);

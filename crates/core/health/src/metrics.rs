@@ -1,15 +1,8 @@
 //! Prometheus metrics of health checks.
 
-use std::time::Duration;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
-use prometheus::Gauge;
-use prometheus::Histogram;
-use prometheus::HistogramOpts;
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntCounterVec, Opts, Registry};
 
 /// The Prometheus metrics of health check probes.
 pub(crate) struct ProbeMetrics {

@@ -1,13 +1,9 @@
 //! The shared handle to a recurring health check of one address.
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use portolan_target::CheckTiming;
-use portolan_target::HealthCheck;
+use portolan_target::{CheckTiming, HealthCheck};
 
 use crate::health::ProbeHealth;
 

@@ -1,31 +1,22 @@
 //! The task that sends all probes.
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::Once;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use portolan_target::CheckTiming;
-use portolan_target::HealthCheck;
+use portolan_target::{CheckTiming, HealthCheck};
 use prometheus::Registry;
-use tokio::sync::Notify;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::metrics::ProbeMetrics;
-use crate::probe::HealthProbe;
-use crate::probe::ProbeKey;
+use crate::probe::{HealthProbe, ProbeKey};
 use crate::schedule::ProbeSchedule;
-use crate::send::ProbeError;
-use crate::send::send;
+use crate::send::{ProbeError, send};
 
 /// A handle to the task that sends all health probes of the process. The task and its metrics start
 /// with the first probe. Clones share the task.

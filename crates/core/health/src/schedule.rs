@@ -4,15 +4,13 @@
 //! priority and never get the last quarter of the sockets, so that they do not delay the other
 //! probes.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::probe::HealthProbe;
-use crate::probe::ProbeKey;
+use crate::probe::{HealthProbe, ProbeKey};
 
 /// All active probes, queued by due time.
 #[derive(Debug, Default)]
@@ -105,8 +103,7 @@ impl ProbeSchedule {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use portolan_target::CheckTiming;
-    use portolan_target::HealthCheck;
+    use portolan_target::{CheckTiming, HealthCheck};
 
     use super::*;
 

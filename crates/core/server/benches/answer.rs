@@ -8,29 +8,19 @@
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_server::BatchResponder;
-use portolan_server::BlockComponents;
-use portolan_server::BlockHooks;
-use portolan_server::Families;
-use portolan_server::ListenerRouting;
-use portolan_server::LocalLayer;
-use portolan_server::RuntimeBlock;
-use portolan_table::LayerId;
-use portolan_table::LayerOptions;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::RecordTable;
-use portolan_table::SourceChange;
-use portolan_table::TableBuilder;
+use portolan_proto::{Name, Rdata};
+use portolan_server::{
+    BatchResponder, BlockComponents, BlockHooks, Families, ListenerRouting, LocalLayer,
+    RuntimeBlock,
+};
+use portolan_table::{
+    LayerId, LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder,
+};
 use prometheus::Registry;
 
 #[expect(

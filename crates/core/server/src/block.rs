@@ -10,37 +10,20 @@ pub(crate) mod view;
 
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::Weak;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use portolan_forward::Resolver;
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::Rtype;
-use portolan_proto::is_private;
+use portolan_proto::{Class, Name, Qname, Query, Rtype, is_private};
 
 use self::access::AccessRules;
-use crate::ClientNetworks;
-use crate::DnsRequest;
-use crate::ErrorLog;
-use crate::LocalLayer;
-use crate::LookupLog;
-use crate::NotifyHandler;
-use crate::QueryFilter;
-use crate::QueryLog;
-use crate::RefusedClientLog;
-use crate::ResponseFilter;
-use crate::Stage;
-use crate::StartupProgress;
-use crate::TransferHandler;
-use crate::TsigPolicy;
-use crate::ViewConditions;
 use crate::metrics::BlockMetrics;
 use crate::pipeline::writer::UDP_PAYLOAD;
+use crate::{
+    ClientNetworks, DnsRequest, ErrorLog, LocalLayer, LookupLog, NotifyHandler, QueryFilter,
+    QueryLog, RefusedClientLog, ResponseFilter, Stage, StartupProgress, TransferHandler,
+    TsigPolicy, ViewConditions,
+};
 
 /// The components of a server block, in the order in which they process a query.
 #[derive(Debug, Default)]

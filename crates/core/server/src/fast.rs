@@ -11,32 +11,18 @@
 //! [`handle`]: crate::pipeline::handle::handle
 
 use std::net::IpAddr;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use portolan_forward::Question;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseHeader;
-use portolan_proto::ResponseWriter;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::SimpleQuery;
-use portolan_table::NameEntries;
-use portolan_table::TableSnapshot;
+use portolan_proto::{Qname, Rcode, ResponseHeader, ResponseWriter, RrsetRef, Rtype, SimpleQuery};
+use portolan_table::{NameEntries, TableSnapshot};
 
-use crate::ListenerRouting;
-use crate::RuntimeBlock;
-use crate::local;
-use crate::local::ChainEnd;
-use crate::local::LocalLayer;
-use crate::local::LocalLookup;
-use crate::metrics::tally::QuerySample;
-use crate::metrics::tally::WorkerMetrics;
+use crate::local::{ChainEnd, LocalLayer, LocalLookup};
+use crate::metrics::tally::{QuerySample, WorkerMetrics};
 use crate::pipeline::received::ServerState;
-use crate::pipeline::writer::NegativeSoaParams;
-use crate::pipeline::writer::UDP_PAYLOAD;
+use crate::pipeline::writer::{NegativeSoaParams, UDP_PAYLOAD};
+use crate::{ListenerRouting, RuntimeBlock, local};
 
 /// Buffers that a UDP worker reuses from one batch to the next.
 pub(crate) struct WorkerScratch {

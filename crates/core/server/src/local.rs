@@ -8,17 +8,8 @@ use std::net::IpAddr;
 
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_table::LayerId;
-use portolan_table::LayerLookup;
-use portolan_table::MAX_CHAIN;
-use portolan_table::NameEntries;
-use portolan_table::TableSnapshot;
+use portolan_proto::{Name, Qname, Rcode, Rrset, RrsetRef, Rtype};
+use portolan_table::{LayerId, LayerLookup, MAX_CHAIN, NameEntries, TableSnapshot};
 
 use crate::ClientNetworks;
 use crate::local::networks::is_address_type;

@@ -7,23 +7,15 @@ pub(crate) mod top_names;
 pub(crate) mod totals;
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use listeners::ListenerFamilies;
 use portolan_proto::Rtype;
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::IntGauge;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
-use crate::QueryEvent;
-use crate::Transport;
-use crate::metrics::histogram::HistogramScale;
-use crate::metrics::histogram::IntHistogram;
-use crate::metrics::histogram::IntHistogramVec;
+use crate::metrics::histogram::{HistogramScale, IntHistogram, IntHistogramVec};
+use crate::{QueryEvent, Transport};
 
 /// The Prometheus metric families of the server.
 #[derive(Clone, Debug)]

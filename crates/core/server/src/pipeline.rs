@@ -4,37 +4,21 @@ use std::mem;
 use std::sync::Arc;
 
 use portolan_forward::Question;
-use portolan_proto::DecodedReply;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseHeader;
-use portolan_proto::ResponseWriter;
-use portolan_proto::append_options;
+use portolan_proto::{
+    DecodedReply, Ede, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter, append_options,
+};
 use portolan_table::TableSnapshot;
 
-use self::QueryProgress::Done;
-use self::QueryProgress::Pending;
-use crate::DnsRequest;
-use crate::FilterVerdict;
-use crate::QueryFilter;
-use crate::ResponseRewriter;
-use crate::RewrittenQuery;
-use crate::RuntimeBlock;
+use self::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::with_question;
-use crate::pipeline::outcome::OutcomeKind;
-use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::pending::OriginalQuery;
-use crate::pipeline::pending::PendingQuery;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
-use crate::pipeline::received::response_params;
+use crate::pipeline::outcome::{OutcomeKind, QueryOutcome};
+use crate::pipeline::pending::{OriginalQuery, PendingQuery};
+use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
 use crate::pipeline::stages::StageRunner;
-use crate::pipeline::writer::FLAGS_RANGE;
-use crate::pipeline::writer::ResponseParams;
-use crate::pipeline::writer::write_flags;
+use crate::pipeline::writer::{FLAGS_RANGE, ResponseParams, write_flags};
+use crate::{
+    DnsRequest, FilterVerdict, QueryFilter, ResponseRewriter, RewrittenQuery, RuntimeBlock,
+};
 
 pub(crate) mod aliases;
 mod follow_up;

@@ -1,16 +1,11 @@
 //! The server's listeners, and their reconfiguration while it runs.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::UdpSocket;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::Weak;
-use std::thread;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use std::{fmt, thread};
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
@@ -19,29 +14,22 @@ use portolan_table::RecordTable;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use crate::BindError;
-use crate::ClientLimits;
-use crate::Families;
-use crate::ListenAddr;
-use crate::ListenScheme;
-use crate::ListenerRouting;
-use crate::QueryTrace;
-use crate::TraceRequest;
 use crate::clock::now;
 use crate::listen::address::ListenerSockets;
 use crate::listen::connection::ListenerContext;
 use crate::listen::connections::ConnectionRegistry;
 use crate::listen::handshakes::HandshakeLimiter;
-use crate::listen::problems;
-use crate::listen::quic;
-use crate::listen::tcp;
 use crate::listen::udp::UdpWorker;
+use crate::listen::{problems, quic, tcp};
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
 use crate::multisocket::SocketOptions;
 use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::ServerState;
-use crate::trace;
+use crate::{
+    BindError, ClientLimits, Families, ListenAddr, ListenScheme, ListenerRouting, QueryTrace,
+    TraceRequest, trace,
+};
 
 /// The running DNS server: its listeners and their shared state.
 ///

@@ -1,47 +1,25 @@
 //! Helpers shared by the tests of this crate.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex};
 
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_table::LayerId;
-use portolan_table::LayerOptions;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::RecordTable;
-use portolan_table::SourceChange;
-use portolan_table::TableBuilder;
+use portolan_proto::{Class, DecodedReply, Message, Name, Query, Rcode, Rdata, Rtype, Section};
+use portolan_table::{
+    LayerId, LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder,
+};
 use prometheus::Registry;
 
-use crate::BlockComponents;
-use crate::DnsRequest;
-use crate::ErrorLog;
-use crate::Families;
-use crate::ListenerRouting;
-use crate::LocalLayer;
-use crate::ResponseFilter;
-use crate::RuntimeBlock;
-use crate::Stage;
-use crate::StageResult;
-use crate::Transport;
 use crate::clock::now;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
 use crate::pipeline::handle;
 use crate::pipeline::handle::HandleResult;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
+use crate::pipeline::received::{ReceivedMessage, ServerState};
+use crate::{
+    BlockComponents, DnsRequest, ErrorLog, Families, ListenerRouting, LocalLayer, ResponseFilter,
+    RuntimeBlock, Stage, StageResult, Transport,
+};
 
 /// An error log that records each report as a line of text.
 #[derive(Debug, Default)]

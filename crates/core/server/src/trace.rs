@@ -10,50 +10,28 @@ mod blocks;
 mod local;
 mod probe;
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 pub use answers::AnswerRecord;
-pub use blocks::StepOutcome;
-use blocks::TraceRecorder;
-pub use blocks::TraceStep;
-use blocks::TracedBlocks;
-pub use local::LayerTrace;
-pub use local::LocalTrace;
-pub use local::LocalTraceResult;
-use portolan_forward::ForwardPreview;
-use portolan_forward::PeekedAnswer;
-use portolan_proto::Class;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rtype;
+pub use blocks::{StepOutcome, TraceStep};
+use blocks::{TraceRecorder, TracedBlocks};
+pub use local::{LayerTrace, LocalTrace, LocalTraceResult};
+use portolan_forward::{ForwardPreview, PeekedAnswer};
+use portolan_proto::{Class, Flags, Message, Name, Query, Rcode, ResponseWriter, Rtype};
 use portolan_table::RecordTable;
 use prometheus::Registry;
 
-use crate::Families;
-use crate::ListenAddr;
-use crate::ListenerRouting;
-use crate::RuntimeBlock;
-use crate::Transport;
 use crate::clock::now;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
-use crate::pipeline;
 use crate::pipeline::QueryContext;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
-use crate::pipeline::outcome::OutcomeKind;
-use crate::pipeline::outcome::QueryOutcome;
+use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::outcome::{OutcomeKind, QueryOutcome};
 use crate::pipeline::pending::PendingQuery;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
+use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
+use crate::{Families, ListenAddr, ListenerRouting, RuntimeBlock, Transport, pipeline};
 
 /// A query to trace, with the client address to simulate.
 #[derive(Clone, Debug, PartialEq, Eq)]

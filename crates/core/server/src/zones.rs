@@ -7,35 +7,19 @@ pub(crate) mod transfer;
 use std::sync::Arc;
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Ede;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_zone::LookupOutcome;
-use portolan_zone::ZoneAnswer;
-use portolan_zone::dnssec::UnsignedRrset;
-use portolan_zone::dnssec::add_signatures;
+use portolan_proto::{
+    Class, DecodedReply, Ede, HEADER_LEN, Name, Qname, Query, Rcode, ReplyRecord, Rtype, Section,
+};
+use portolan_zone::dnssec::{UnsignedRrset, add_signatures};
+use portolan_zone::{LookupOutcome, ZoneAnswer};
 use prometheus::IntCounter;
 
-use crate::Chase;
-use crate::ChaseKind;
-use crate::ClientNetworks;
-use crate::DnsRequest;
-use crate::ResponseFilter;
-use crate::ServedZones;
-use crate::SigningJob;
-use crate::SigningQueue;
-use crate::Stage;
-use crate::StageResult;
 use crate::clock::signature_time;
 use crate::local::is_covered;
+use crate::{
+    Chase, ChaseKind, ClientNetworks, DnsRequest, ResponseFilter, ServedZones, SigningJob,
+    SigningQueue, Stage, StageResult,
+};
 
 /// A stage that answers from a set of zones, which may be updated while it serves them.
 #[derive(Debug)]

@@ -5,47 +5,27 @@
 
 use std::alloc::System;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_forward::CacheConfig;
-use portolan_forward::CacheLabels;
-use portolan_forward::ForwardConfig;
-use portolan_forward::ForwardContext;
-use portolan_forward::ForwardStanza;
-use portolan_forward::Resolver;
-use portolan_forward::ResponseCache;
-use portolan_forward::UpstreamConfig;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_server::BlockComponents;
-use portolan_server::BlockHooks;
-use portolan_server::ClientLimits;
-use portolan_server::Families;
-use portolan_server::ListenAddr;
-use portolan_server::ListenerRouting;
-use portolan_server::LocalLayer;
-use portolan_server::RuntimeBlock;
-use portolan_server::Server;
-use portolan_table::LayerId;
-use portolan_table::LayerOptions;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::RecordTable;
-use portolan_table::SourceChange;
-use portolan_table::TableBuilder;
+use portolan_forward::{
+    CacheConfig, CacheLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
+    ResponseCache, UpstreamConfig,
+};
+use portolan_proto::{Name, Rdata};
+use portolan_server::{
+    BlockComponents, BlockHooks, ClientLimits, Families, ListenAddr, ListenerRouting, LocalLayer,
+    RuntimeBlock, Server,
+};
+use portolan_table::{
+    LayerId, LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder,
+};
 use portolan_testkit::process::free_port;
 use portolan_testkit::upstream::FakeUpstream;
 use prometheus::Registry;
-use stats_alloc::INSTRUMENTED_SYSTEM;
-use stats_alloc::Region;
-use stats_alloc::StatsAlloc;
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

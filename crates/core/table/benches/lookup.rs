@@ -8,21 +8,13 @@ use std::collections::BTreeMap;
 use std::hint::black_box;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
-use portolan_table::LayerId;
-use portolan_table::LayerLookup;
-use portolan_table::LayerOptions;
-use portolan_table::NameEntries;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::RecordTable;
-use portolan_table::SourceChange;
-use portolan_table::TableBuilder;
+use portolan_proto::{Name, Rdata, Rtype};
+use portolan_table::{
+    LayerId, LayerLookup, LayerOptions, NameEntries, RecordRow, RecordSource, RecordTable,
+    SourceChange, TableBuilder,
+};
 
 /// Prints the measurements.
 #[expect(

@@ -13,32 +13,22 @@ mod layer;
 mod sources;
 mod write;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use layer::LayerState;
 use portolan_proto::Name;
 use sources::SourceRegistry;
 
-use crate::LayerId;
-use crate::LayerOptions;
-use crate::LayerStats;
-use crate::NameChange;
-use crate::NameCounts;
-use crate::RecordSource;
-use crate::RecordTable;
-use crate::RowExplanation;
-use crate::RowListing;
-use crate::SourceChange;
-use crate::TableSnapshot;
-use crate::TableStats;
 use crate::change_log::ChangeLog;
-use crate::claim::RowClaims;
-use crate::claim::claims_at;
+use crate::claim::{RowClaims, claims_at};
 use crate::listing::explain;
 use crate::packed::PackedRows;
 use crate::snapshot::LayerLookupParams;
+use crate::{
+    LayerId, LayerOptions, LayerStats, NameChange, NameCounts, RecordSource, RecordTable,
+    RowExplanation, RowListing, SourceChange, TableSnapshot, TableStats,
+};
 
 /// The single writer of a [`RecordTable`], which applies changes from sources and publishes
 /// snapshots.

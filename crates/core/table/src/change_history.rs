@@ -1,16 +1,13 @@
 //! A bounded log of the names that were recently added to or removed from the table.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-use crate::MAX_NAME_CHANGES;
-use crate::NameChange;
 use portolan_proto::Name;
 use tokio::sync::watch;
+
+use crate::{MAX_NAME_CHANGES, NameChange};
 
 /// A bounded, timestamped log of name additions and removals. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -122,10 +119,8 @@ pub fn now() -> SystemTime {
 
 #[cfg(test)]
 mod tests {
-    use crate::LayerId;
-    use crate::RecordSource;
-
     use super::*;
+    use crate::{LayerId, RecordSource};
 
     #[test]
     fn a_removal_is_reported_until_the_name_returns_and_old_changes_are_dropped() {

@@ -5,8 +5,7 @@ use std::collections::vec_deque::IntoIter;
 
 use portolan_proto::Name;
 
-use crate::LayerId;
-use crate::RecordSource;
+use crate::{LayerId, RecordSource};
 
 /// The addition or removal of a name in one layer.
 #[derive(Clone, Debug, PartialEq, Eq)]

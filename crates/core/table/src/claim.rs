@@ -4,20 +4,14 @@
 //! source's number is stored. Rows that are shared, hidden or have different TTLs are stored
 //! individually.
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use smallvec::SmallVec;
 
 use crate::LayerId;
 use crate::packed::PackedRow;
-use crate::row::DOWN;
-use crate::row::STANDBY;
-use crate::row::seconds;
+use crate::row::{DOWN, STANDBY, seconds};
 use crate::row_type::RowType;
-use crate::shard::EntryKind;
-use crate::shard::EntrySlice;
-use crate::shard::Provenance;
-use crate::shard::ShardView;
+use crate::shard::{EntryKind, EntrySlice, Provenance, ShardView};
 
 /// One row of a name together with the source that asserts it. Claims are ordered by layer and
 /// value.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::RecordSource;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use tokio::sync::watch;
+
+use crate::RecordSource;
 
 /// A name and its data, as one source wants them published on external DNS servers.
 #[derive(Clone, Debug, PartialEq, Eq)]

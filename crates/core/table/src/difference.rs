@@ -3,12 +3,8 @@
 
 use portolan_proto::RrsetRef;
 
-use crate::LayerId;
-use crate::NameEntries;
-use crate::TableSnapshot;
-use crate::shard::EntryKind;
-use crate::shard::ShardEntry;
-use crate::shard::ShardView;
+use crate::shard::{EntryKind, ShardEntry, ShardView};
+use crate::{LayerId, NameEntries, TableSnapshot};
 
 impl TableSnapshot {
     /// Calls `visit` with each name whose own records differ from those in `before`, an earlier
@@ -59,16 +55,10 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
-    use portolan_proto::Name;
-    use portolan_proto::Rdata;
+    use portolan_proto::{Name, Rdata};
 
     use super::*;
-    use crate::LayerOptions;
-    use crate::RecordRow;
-    use crate::RecordSource;
-    use crate::RecordTable;
-    use crate::SourceChange;
-    use crate::TableBuilder;
+    use crate::{LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder};
 
     /// The names that differ, sorted.
     fn changes(now: &TableSnapshot, before: Option<&TableSnapshot>) -> Vec<String> {

@@ -4,8 +4,7 @@ use std::fmt;
 
 use portolan_proto::Rdata;
 
-use crate::LayerId;
-use crate::RecordSource;
+use crate::{LayerId, RecordSource};
 
 /// One row of a name, with its source and whether it is served.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,15 +15,11 @@
 //! The crate has no clock and no tasks, and does not depend on its consumers.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::RecordRow;
-use crate::RecordSource;
-use crate::SourceChange;
 use tokio::sync::Notify;
+
+use crate::{RecordRow, RecordSource, SourceChange};
 
 /// The current rows of one layer's local sources, with change subscriptions. Clones share the
 /// state.

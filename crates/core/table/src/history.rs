@@ -6,8 +6,7 @@
 
 use std::hash::BuildHasher as _;
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use foldhash::quality::RandomState;
 use portolan_proto::Name;

@@ -37,43 +37,23 @@ mod wire;
 pub mod writer;
 
 pub use builder::TableBuilder;
-pub use change_log::MAX_NAME_CHANGES;
-pub use change_log::NameChange;
-pub use counts::NameCounts;
-pub use counts::SourceGroup;
-pub use counts::is_reverse;
-pub use desired::DesiredBySource;
-pub use desired::DesiredRecord;
-pub use desired::DesiredState;
-pub use desired::MAX_PROPERTIES;
-pub use desired::MAX_PROPERTY_LENGTH;
-pub use desired::Precedence;
-pub use desired::ProviderSpecific;
-pub use election::JobLeader;
-pub use election::JobOffers;
-pub use election::PeerPublishState;
-pub use election::PublisherElection;
-pub use explain::HiddenReason;
-pub use explain::RowExplanation;
-pub use feed::FeedSubscription;
-pub use feed::SourceFeed;
+pub use change_log::{MAX_NAME_CHANGES, NameChange};
+pub use counts::{NameCounts, SourceGroup, is_reverse};
+pub use desired::{
+    DesiredBySource, DesiredRecord, DesiredState, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, Precedence,
+    ProviderSpecific,
+};
+pub use election::{JobLeader, JobOffers, PeerPublishState, PublisherElection};
+pub use explain::{HiddenReason, RowExplanation};
+pub use feed::{FeedSubscription, SourceFeed};
 pub use history::NameHistory;
-pub use listing::NameRows;
-pub use listing::RowListing;
-pub use lookup::LayerLookup;
-pub use lookup::MAX_CHAIN;
+pub use listing::{NameRows, RowListing};
+pub use lookup::{LayerLookup, MAX_CHAIN};
 pub use merge::MAX_VALUES;
-pub use row::ChangeBatch;
-pub use row::LayerId;
-pub use row::LayerOptions;
-pub use row::RecordRow;
-pub use row::RecordSource;
-pub use row::SourceCaption;
-pub use row::SourceChange;
-pub use row::WildcardDepth;
-pub use snapshot::NameEntries;
-pub use snapshot::TableSnapshot;
-pub use stats::LayerStats;
-pub use stats::TableStats;
-pub use table::RecordTable;
-pub use table::SnapshotGuard;
+pub use row::{
+    ChangeBatch, LayerId, LayerOptions, RecordRow, RecordSource, SourceCaption, SourceChange,
+    WildcardDepth,
+};
+pub use snapshot::{NameEntries, TableSnapshot};
+pub use stats::{LayerStats, TableStats};
+pub use table::{RecordTable, SnapshotGuard};

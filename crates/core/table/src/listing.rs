@@ -5,13 +5,9 @@ use std::sync::Arc;
 
 use portolan_proto::Rdata;
 
-use crate::LayerId;
-use crate::RecordSource;
-use crate::RowExplanation;
-use crate::TableSnapshot;
-use crate::claim::RowClaims;
-use crate::claim::claims_at;
+use crate::claim::{RowClaims, claims_at};
 use crate::merge::hidden_reasons;
+use crate::{LayerId, RecordSource, RowExplanation, TableSnapshot};
 
 /// The layer and description of each source, indexed by source number. Free numbers are `None`.
 pub(crate) type SourcesByNumber = Box<[Option<Arc<(LayerId, RecordSource)>>]>;

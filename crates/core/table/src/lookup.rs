@@ -2,18 +2,10 @@
 
 use std::net::IpAddr;
 
-use portolan_proto::MAX_NAME;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::address_from_rdata;
+use portolan_proto::{MAX_NAME, RrsetRef, Rtype, address_from_rdata};
 
-use crate::LayerId;
-use crate::NameEntries;
-use crate::TableSnapshot;
-use crate::WildcardDepth;
-use crate::shard::EntryKind;
-use crate::shard::EntrySlice;
-use crate::wire;
+use crate::shard::{EntryKind, EntrySlice};
+use crate::{LayerId, NameEntries, TableSnapshot, WildcardDepth, wire};
 
 /// The result of looking up a name and type in one layer.
 ///

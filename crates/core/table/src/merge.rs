@@ -1,18 +1,12 @@
 //! Merging of the rows of several sources into the RRsets of one owner.
 
-use portolan_proto::MAX_NAME;
-use portolan_proto::Rrset;
-use portolan_proto::Rtype;
+use portolan_proto::{MAX_NAME, Rrset, Rtype};
 use smallvec::SmallVec;
 
-use crate::HiddenReason;
-use crate::LayerId;
-use crate::claim::RowClaim;
-use crate::claim::RowClaims;
-use crate::claim::RowPriority;
+use crate::claim::{RowClaim, RowClaims, RowPriority};
 use crate::row_type::RowType;
-use crate::shard::EntryKind;
-use crate::shard::write_entry;
+use crate::shard::{EntryKind, write_entry};
+use crate::{HiddenReason, LayerId};
 
 /// Merges the claims to one owner in one layer and appends the RRsets to `entries`. The claims must
 /// be sorted by value. Each RRset is the union of all sources' values, smallest first. Returns the

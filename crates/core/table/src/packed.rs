@@ -4,8 +4,7 @@
 //! and a reverse row for every name at once; packed, each needs half the memory of a [`RecordRow`]
 //! and no allocation of its own.
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 
 use crate::RecordRow;
 use crate::row_type::RowType;

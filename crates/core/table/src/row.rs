@@ -2,13 +2,11 @@
 
 use std::cmp::Ordering;
 use std::fmt;
-use std::hash::Hash;
-use std::hash::Hasher;
+use std::hash::{Hash, Hasher};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 
 /// One DNS record that a source contributes to the table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

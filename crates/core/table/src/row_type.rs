@@ -1,7 +1,6 @@
 //! The record types that the table can store.
 
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
+use portolan_proto::{Rdata, Rtype};
 
 /// The record type of a row, stored in one octet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

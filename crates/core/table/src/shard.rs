@@ -21,8 +21,7 @@
 mod edit;
 
 pub(crate) use edit::ShardEdit;
-use portolan_proto::RrsetRef;
-use portolan_proto::are_equal;
+use portolan_proto::{RrsetRef, are_equal};
 
 use crate::LayerId;
 

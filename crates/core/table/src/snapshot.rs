@@ -4,20 +4,14 @@
 //! shards. A change copies only the shards that it touches, their blocks and groups, and the list
 //! of groups. Everything else is shared with the previous snapshot.
 
-use std::hash::BuildHasher as _;
-use std::hash::Hasher as _;
+use std::hash::{BuildHasher as _, Hasher as _};
 use std::hint::black_box;
 use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 
-use crate::LayerId;
-use crate::NameHistory;
-use crate::WildcardDepth;
-use crate::shard::EntrySlice;
-use crate::shard::ShardView;
-use crate::shard::entries_if_owner;
-use crate::shard::touch;
+use crate::shard::{EntrySlice, ShardView, entries_if_owner, touch};
+use crate::{LayerId, NameHistory, WildcardDepth};
 
 /// An immutable state of the record table, which queries read without a lock.
 pub struct TableSnapshot {

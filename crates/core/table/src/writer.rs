@@ -4,28 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::time::Duration;
 
-use crate::ChangeBatch;
-use crate::LayerId;
-use crate::LayerOptions;
-use crate::NameCounts;
-use crate::RowExplanation;
-use crate::RowListing;
-use crate::SourceFeed;
-use crate::TableBuilder;
-use crate::TableStats;
 use portolan_proto::Name;
-use prometheus::Histogram;
-use prometheus::HistogramOpts;
-use prometheus::IntCounter;
-use prometheus::IntGauge;
-use prometheus::Registry;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
+use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::change_history::NameChangeLog;
+use crate::{
+    ChangeBatch, LayerId, LayerOptions, NameCounts, RowExplanation, RowListing, SourceFeed,
+    TableBuilder, TableStats,
+};
 
 /// The time for which changes are collected after a snapshot is published. A burst of changes
 /// becomes one snapshot, while a single change is not delayed.
@@ -356,15 +346,10 @@ impl BuilderMetrics {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::AtomicUsize;
-    use std::sync::atomic::Ordering;
-
-    use crate::RecordRow;
-    use crate::RecordSource;
-    use crate::RecordTable;
-    use crate::SourceChange;
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
+    use crate::{RecordRow, RecordSource, RecordTable, SourceChange};
 
     /// Starts a builder task, and returns its handle, its table and the token that stops it.
     fn start() -> (BuilderHandle, Arc<RecordTable>, CancellationToken) {

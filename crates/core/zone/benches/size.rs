@@ -8,18 +8,11 @@
 use std::alloc::System;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rrset;
-use portolan_zone::InputFile;
-use portolan_zone::MergedZone;
-use portolan_zone::StageClaims;
-use portolan_zone::Zone;
-use stats_alloc::INSTRUMENTED_SYSTEM;
-use stats_alloc::StatsAlloc;
+use portolan_proto::{Name, Rdata, Rrset};
+use portolan_zone::{InputFile, MergedZone, StageClaims, Zone};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;

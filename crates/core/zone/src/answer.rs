@@ -6,29 +6,18 @@ mod signed;
 use std::ptr;
 use std::sync::Arc;
 
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::MAX_NAME;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{
+    Class, DecodedReply, Flags, MAX_NAME, Name, Rcode, ReplyRecord, RrsetRef, Rtype, Section,
+};
 
-use crate::Unavailable;
-use crate::Zone;
 use crate::dnssec::chain::cut_above;
 use crate::dnssec::reply::UnsignedRrset;
 use crate::dnssec::signer::Signer;
-use crate::fields;
-use crate::key;
 use crate::key::NameKey;
 use crate::nsec3::Nsec3Chain;
-use crate::tree::NameSearchResult;
-use crate::tree::ZoneNode;
+use crate::tree::{NameSearchResult, ZoneNode};
 use crate::zone::to_record;
+use crate::{Unavailable, Zone, fields, key};
 
 /// A query of class IN to be answered from a zone.
 #[derive(Clone, Copy)]

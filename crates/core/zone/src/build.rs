@@ -3,18 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 use smallvec::SmallVec;
 
 use crate::fields;
 use crate::key::NameKey;
-use crate::master::ParseError;
-use crate::master::ParsedRecord;
-use crate::master::ParsedZone;
-use crate::master::WarningKind;
+use crate::master::{ParseError, ParsedRecord, ParsedZone, WarningKind};
 use crate::tree::ZoneNode;
 
 /// Builds the nodes of a zone in canonical order, consuming the parsed records. Fails if the apex

@@ -1,26 +1,16 @@
 //! Computes and applies the difference between two versions of a zone, for incremental transfers
 //! (RFC 1995).
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Name, ReplyRecord, Rrset, RrsetRef, Rtype, Section};
 
-use crate::Zone;
-use crate::build;
-use crate::fields;
 use crate::key::NameKey;
-use crate::master;
-use crate::tree::NodeChange;
-use crate::tree::ZoneNode;
+use crate::tree::{NodeChange, ZoneNode};
 use crate::zone::to_record;
+use crate::{Zone, build, fields, master};
 
 /// The records removed and added between two versions of a zone. Each list begins with the SOA of
 /// its version (RFC 1995 §4).

@@ -2,11 +2,9 @@
 
 use std::io;
 use std::io::Read as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use crate::InputFile;
-use crate::MAX_OCTETS;
+use crate::{InputFile, MAX_OCTETS};
 
 /// Reads a zone file. Anything but a regular file, such as a pipe, is refused because it may never
 /// end.

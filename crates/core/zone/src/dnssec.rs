@@ -26,15 +26,9 @@ pub use cache::SignatureCache;
 pub use chain::ChainedZone;
 pub use inactive::InactiveKey;
 pub use key::ZoneKey;
-pub use reply::MissingSignatures;
-pub use reply::UnsignedRrset;
-pub use reply::add_signatures;
+pub use reply::{MissingSignatures, UnsignedRrset, add_signatures};
 pub use signed::SignedZone;
-pub use signer::RENEWAL_PERIOD;
-pub use signer::SignError;
-pub use signer::Signer;
-pub use signer::SigningPolicy;
-pub use signer::entry_keys;
+pub use signer::{RENEWAL_PERIOD, SignError, Signer, SigningPolicy, entry_keys};
 
 #[cfg(test)]
 mod tests;

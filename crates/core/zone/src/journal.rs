@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::Zone;
-use crate::ZoneDiff;
-use crate::is_newer;
+use crate::{Zone, ZoneDiff, is_newer};
 
 /// The current version of a zone and its recent changes. It is immutable: a change produces a new
 /// journal.

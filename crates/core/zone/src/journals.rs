@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use crate::Journal;
-use crate::Zone;
-use crate::ZoneMap;
+use crate::{Journal, Zone, ZoneMap};
 
 /// The journals of a set of zones, by apex. Cloning is cheap, so an update can work on a copy while
 /// readers use the original.

@@ -4,8 +4,7 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::MAX_NAME;
-use portolan_proto::Name;
+use portolan_proto::{MAX_NAME, Name};
 
 /// A name relative to a zone's apex, encoded so that bytewise order equals canonical DNS order. The
 /// key of a name is a prefix of the keys of its descendants.

@@ -33,41 +33,22 @@ mod value;
 mod zone;
 mod zones;
 
-pub use answer::LookupOutcome;
-pub use answer::ZoneAnswer;
-pub use answer::ZoneQuery;
+pub use answer::{LookupOutcome, ZoneAnswer, ZoneQuery};
 pub use difference::ZoneDiff;
-pub use journal::Journal;
-pub use journal::MAX_JOURNAL_ENTRIES;
+pub use journal::{Journal, MAX_JOURNAL_ENTRIES};
 pub use journals::JournalSet;
-pub use master::IncludeLoader;
-pub use master::InputFile;
-pub use master::MAX_DEPTH;
-pub use master::MAX_FILES;
-pub use master::MAX_OCTETS;
-pub use master::MAX_RECORDS;
-pub use master::MAX_WARNINGS;
-pub use master::ParseError;
-pub use master::ParseErrorKind;
-pub use master::WarningKind;
-pub use master::ZoneWarning;
 pub use master::single::read_record;
-pub use nsec3::MAX_NSEC3_ITERATIONS;
-pub use nsec3::Nsec3Error;
-pub use overlay::MergedZone;
-pub use overlay::StageClaims;
-pub use serial::SerialState;
-pub use serial::SerialStripe;
-pub use serial::is_newer;
-pub use transfer::TransferContent;
-pub use transfer::TransferDecoder;
-pub use transfer::TransferEncoder;
-pub use transfer::TransferError;
-pub use transfer::TransferProgress;
-pub use transfer::serial_of;
+pub use master::{
+    IncludeLoader, InputFile, MAX_DEPTH, MAX_FILES, MAX_OCTETS, MAX_RECORDS, MAX_WARNINGS,
+    ParseError, ParseErrorKind, WarningKind, ZoneWarning,
+};
+pub use nsec3::{MAX_NSEC3_ITERATIONS, Nsec3Error};
+pub use overlay::{MergedZone, StageClaims};
+pub use serial::{SerialState, SerialStripe, is_newer};
+pub use transfer::{
+    TransferContent, TransferDecoder, TransferEncoder, TransferError, TransferProgress, serial_of,
+};
 pub use unavailable::Unavailable;
 pub use value::value_text;
-pub use zone::LoadedZone;
-pub use zone::SoaTimes;
-pub use zone::Zone;
+pub use zone::{LoadedZone, SoaTimes, Zone};
 pub use zones::ZoneMap;

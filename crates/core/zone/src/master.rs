@@ -19,22 +19,13 @@ pub(crate) mod time;
 
 use std::sync::Arc;
 
-use entry::EntryLexer;
-use entry::MasterEntry;
-use entry::Token;
-pub use error::ParseError;
-pub use error::ParseErrorKind;
+use entry::{EntryLexer, MasterEntry, Token};
 pub(crate) use error::TextPosition;
-pub use error::WarningKind;
-pub use error::ZoneWarning;
+pub use error::{ParseError, ParseErrorKind, WarningKind, ZoneWarning};
 use mnemonic::class_of;
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
+use portolan_proto::{Class, Name, ReplyRecord, Rtype};
 
-use crate::digest;
-use crate::fields;
+use crate::{digest, fields};
 
 /// The path and raw contents of a zone file or key file.
 #[derive(Clone, Debug)]

@@ -6,16 +6,10 @@
 use std::sync::Arc;
 
 use data_encoding::BASE32HEX_NOPAD;
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::Rtype;
-use ring::digest::Context;
-use ring::digest::SHA1_FOR_LEGACY_USE_ONLY;
+use portolan_proto::{Name, Rrset, Rtype};
+use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
-use crate::tree::NameSearchResult;
-use crate::tree::NameTree;
-use crate::tree::NodeChange;
-use crate::tree::ZoneNode;
+use crate::tree::{NameSearchResult, NameTree, NodeChange, ZoneNode};
 
 /// The maximum number of additional iterations with which names are hashed.
 ///

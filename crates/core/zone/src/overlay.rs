@@ -7,15 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rrset, Rtype};
 
 use crate::Zone;
 use crate::key::NameKey;
-use crate::tree::NameTree;
-use crate::tree::NodeChange;
-use crate::tree::ZoneNode;
+use crate::tree::{NameTree, NodeChange, ZoneNode};
 
 /// The RRsets that the other stages of a block provide for one name, with one list per stage, in
 /// stage order. Stages that lack the name may be omitted.

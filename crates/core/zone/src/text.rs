@@ -3,14 +3,10 @@
 use std::io;
 use std::io::Write;
 
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{RrsetRef, Rtype};
 
 use crate::Zone;
-use crate::value::exact_word;
-use crate::value::format_fields;
-use crate::value::generic;
-use crate::value::name;
+use crate::value::{exact_word, format_fields, generic, name};
 
 impl Zone {
     /// Writes all records, one per line and the SOA first, with absolute name, TTL, class, type and

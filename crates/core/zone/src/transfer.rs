@@ -3,17 +3,9 @@
 mod incoming;
 mod outgoing;
 
-pub use incoming::TransferDecoder;
-pub use incoming::TransferError;
-pub use incoming::TransferProgress;
-pub use outgoing::TransferContent;
-pub use outgoing::TransferEncoder;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+pub use incoming::{TransferDecoder, TransferError, TransferProgress};
+pub use outgoing::{TransferContent, TransferEncoder};
+use portolan_proto::{Flags, Message, Name, Rcode, Rtype, Section};
 
 /// Returns the serial of the zone `apex` from a SOA response, or `None` if it is not an
 /// authoritative answer with that SOA.

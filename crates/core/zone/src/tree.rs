@@ -14,9 +14,7 @@ use std::hint::black_box;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Rrset, RrsetRef, Rtype};
 use smallvec::SmallVec;
 
 use crate::key;

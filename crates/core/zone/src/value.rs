@@ -1,19 +1,13 @@
 //! Formats RDATA in presentation format (RFC 9499 §5).
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::time::Duration;
-use std::time::UNIX_EPOCH;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::time::{Duration, UNIX_EPOCH};
 
-use data_encoding::BASE32HEX_NOPAD;
-use data_encoding::BASE64;
-use data_encoding::HEXLOWER;
-use data_encoding::HEXUPPER;
+use data_encoding::{BASE32HEX_NOPAD, BASE64, HEXLOWER, HEXUPPER};
 use portolan_proto::Rtype;
 
-use crate::fields;
 use crate::fields::RdataField;
-use crate::parameters;
+use crate::{fields, parameters};
 
 /// Formats RDATA for display, as `dig` does. RDATA without a supported text form is shown in the
 /// generic form (RFC 3597 §5).
@@ -197,8 +191,7 @@ fn escaped(octets: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Class;
-    use portolan_proto::Section;
+    use portolan_proto::{Class, Section};
     use proptest::prelude::*;
 
     use super::*;

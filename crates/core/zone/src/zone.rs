@@ -3,29 +3,15 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use sha2::Digest as _;
-use sha2::Sha256;
+use portolan_proto::{Class, Name, ReplyRecord, Rrset, RrsetRef, Rtype, Section};
+use sha2::{Digest as _, Sha256};
 
-use crate::build;
 use crate::dnssec::signer::Signer;
 use crate::key::NameKey;
-use crate::master;
-use crate::master::IncludeLoader;
-use crate::master::InputFile;
-use crate::master::ParseError;
-use crate::master::ZoneWarning;
-use crate::nsec3::Nsec3Chain;
-use crate::nsec3::Nsec3Error;
-use crate::tree::NameTree;
-use crate::tree::NodeChange;
-use crate::tree::ZoneNode;
+use crate::master::{IncludeLoader, InputFile, ParseError, ZoneWarning};
+use crate::nsec3::{Nsec3Chain, Nsec3Error};
+use crate::tree::{NameTree, NodeChange, ZoneNode};
+use crate::{build, master};
 
 /// An immutable snapshot of all records of a zone. A change creates a new zone that shares the
 /// unchanged parts.

@@ -3,19 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{DecodedReply, Name, Rcode, ReplyRecord, Rtype, Section};
 
-use crate::LookupOutcome;
-use crate::Unavailable;
-use crate::Zone;
-use crate::ZoneAnswer;
-use crate::ZoneQuery;
 use crate::zone::to_record;
+use crate::{LookupOutcome, Unavailable, Zone, ZoneAnswer, ZoneQuery};
 
 /// A set of zones, by apex. Cloning is cheap, so an update can work on a copy while the original is
 /// being served.
@@ -214,8 +205,7 @@ const MAX_ZONE_HOPS: usize = 8;
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Ede;
-    use portolan_proto::Flags;
+    use portolan_proto::{Ede, Flags};
 
     use super::*;
     use crate::InputFile;

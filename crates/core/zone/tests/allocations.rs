@@ -6,19 +6,10 @@
 use std::alloc::System;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_zone::InputFile;
-use portolan_zone::Zone;
-use portolan_zone::ZoneQuery;
-use portolan_zone::dnssec::ChainedZone;
-use portolan_zone::dnssec::Signer;
-use portolan_zone::dnssec::SigningPolicy;
-use portolan_zone::dnssec::ZoneKey;
-use portolan_zone::dnssec::add_signatures;
-use stats_alloc::INSTRUMENTED_SYSTEM;
-use stats_alloc::Region;
-use stats_alloc::StatsAlloc;
+use portolan_proto::{Name, Rtype};
+use portolan_zone::dnssec::{ChainedZone, Signer, SigningPolicy, ZoneKey, add_signatures};
+use portolan_zone::{InputFile, Zone, ZoneQuery};
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 #[test]
 fn a_signed_answer_allocates_only_its_extra_records_and_one_list() {

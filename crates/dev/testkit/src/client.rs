@@ -12,26 +12,15 @@ mod stream;
 mod tests;
 
 use std::io;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
-use std::time::Duration;
-use std::time::Instant;
+use std::net::{SocketAddr, UdpSocket};
+use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::MessageType;
+use anyhow::{Context as _, bail, ensure};
+use hickory_proto::op::{Message, MessageType};
 use hickory_proto::rr::RecordType;
-pub use load::LoadGenerator;
-pub use load::LoadPlan;
-pub use load::LoadReport;
-pub use load::LoadResponse;
-pub use load::QuerySample;
-pub use load::WrongResponse;
+pub use load::{LoadGenerator, LoadPlan, LoadReport, LoadResponse, QuerySample, WrongResponse};
 pub use query::Query;
-pub use stream::DnsTcpConnection;
-pub use stream::stream_from;
+pub use stream::{DnsTcpConnection, stream_from};
 
 /// The default response timeout, which matches that of a stub resolver.
 pub const TIMEOUT: Duration = Duration::from_secs(5);

@@ -19,22 +19,15 @@ mod tests;
 use std::fs::File;
 use std::io::Write as _;
 use std::os::fd::AsRawFd as _;
-use std::panic;
 use std::path::PathBuf;
-use std::process::Command;
-use std::process::Stdio;
-use std::thread;
+use std::process::{Command, Stdio};
+use std::{panic, thread};
 
-use anyhow::Context as _;
-use anyhow::ensure;
-pub use capture::CapturedPacket;
-pub use capture::PacketCapture;
-pub use impairment::PacketAction;
-pub use impairment::PacketImpairment;
+use anyhow::{Context as _, ensure};
+pub use capture::{CapturedPacket, PacketCapture};
+pub use impairment::{PacketAction, PacketImpairment};
 pub use network::VirtualNetwork;
-use nix::sched::CloneFlags;
-use nix::sched::setns;
-use nix::sched::unshare;
+use nix::sched::{CloneFlags, setns, unshare};
 
 /// A Linux network namespace, which exists as long as a handle to it is open or a process runs in
 /// it.

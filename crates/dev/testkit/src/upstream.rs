@@ -6,26 +6,15 @@
 mod reply;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use portolan_proto::Flags;
-use portolan_proto::OPTION_TCP_KEEPALIVE;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::Rtype;
+use portolan_proto::{Flags, OPTION_TCP_KEEPALIVE, Qname, Query, Rtype};
 pub use reply::ReplyBuilder;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
-use tokio::net::UdpSocket;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 /// The number of attempts to find a port that is free for both UDP and TCP.

@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use crate::process::clock;
-use crate::process::pause;
+use crate::process::{clock, pause};
 
 /// The time that a test waits for a condition before it fails.
 pub const TEST_TIMEOUT: Duration = Duration::from_mins(1);

@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 use portolan_server::ServedZones;
-use portolan_zone::Unavailable;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
+use portolan_zone::{Unavailable, Zone, ZoneMap};
 use tokio::sync::watch;
 
 /// A read-only view of the current zones of a server block.

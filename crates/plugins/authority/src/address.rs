@@ -1,7 +1,6 @@
 //! Parses the server addresses and TSIG key names of `transfer` and `secondary`.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use portolan_corefile::address::split_host_port;
 use portolan_corefile::diagnostic::ConfigError;

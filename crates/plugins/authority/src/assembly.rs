@@ -9,37 +9,27 @@ pub(crate) mod names;
 pub(crate) mod serials;
 pub(crate) mod updater;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_cluster::ZoneVersion;
-use portolan_cluster::ZoneVersionExchange;
+use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
 use portolan_proto::Name;
-use portolan_server::ServedZones;
-use portolan_server::StartupProgress;
-use portolan_zone::MergedZone;
-use portolan_zone::Unavailable;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
-use portolan_zone::dnssec::ChainedZone;
-use portolan_zone::dnssec::Signer;
+use portolan_server::{ServedZones, StartupProgress};
+use portolan_zone::dnssec::{ChainedZone, Signer};
+use portolan_zone::{MergedZone, Unavailable, Zone, ZoneMap};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::draft::ZoneDraft;
-use self::draft::ZoneProvenance;
+use self::draft::{ZoneDraft, ZoneProvenance};
 use self::hidden::HiddenNames;
-use self::metrics::ZoneGauges;
-use self::metrics::ZoneMetrics;
+use self::metrics::{ZoneGauges, ZoneMetrics};
 use self::names::LocalNameTracker;
 use self::serials::BlockSerials;
 use crate::clock::ClockReading;
 use crate::coverage::ZoneCoverage;
-use crate::directive_zones::DirectiveZones;
-use crate::directive_zones::SerialSource;
+use crate::directive_zones::{DirectiveZones, SerialSource};
 use crate::dnssec::signing::SignerFactory;
 
 /// The state machine that merges, signs and versions the zones of one server block.

@@ -11,10 +11,5 @@ pub(crate) mod signing;
 
 pub use self::check::check;
 pub use self::clock::now;
-pub use self::keys::KeyError;
-pub use self::keys::KeyFiles;
-pub use self::setup::Dnssec;
-pub use self::setup::DnssecKey;
-pub use self::setup::FORM;
-pub use self::setup::note;
-pub use self::setup::setup;
+pub use self::keys::{KeyError, KeyFiles};
+pub use self::setup::{Dnssec, DnssecKey, FORM, note, setup};

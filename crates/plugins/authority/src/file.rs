@@ -4,35 +4,21 @@ pub mod auto;
 mod setup;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::Weak;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use anyhow::Context as _;
 use portolan_corefile::location::ConfigLocation;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
-use portolan_files::zones::ZoneFileConfig;
-use portolan_files::zones::ZoneFileFinding;
-use portolan_files::zones::ZoneFileTask;
-use portolan_files::zones::ZoneNaming;
-use portolan_files::zones::examine;
+use portolan_corefile::position::{Located, SourcePosition};
+use portolan_files::zones::{ZoneFileConfig, ZoneFileFinding, ZoneFileTask, ZoneNaming, examine};
 use portolan_proto::Name;
 use portolan_zone::ZoneMap;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use self::auto::ZoneDirectory;
-pub use self::setup::FORM;
-pub use self::setup::ZoneFile;
-pub use self::setup::setup;
-use crate::directive_zones::DirectiveZones;
-use crate::directive_zones::SerialSource;
-use crate::directive_zones::fallthrough_by_zone;
+pub use self::setup::{FORM, ZoneFile, setup};
+use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 
 /// The running `file` and `auto` directives. A reload keeps an unchanged directive running, with
 /// the zones that it last served.

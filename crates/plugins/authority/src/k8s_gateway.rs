@@ -6,27 +6,17 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
-use portolan_kubernetes::KubernetesHandle;
-use portolan_kubernetes::PLUGIN;
-use portolan_kubernetes::ZoneRecords;
 use portolan_kubernetes::directive::K8sGateway;
-use portolan_proto::Class;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
+use portolan_kubernetes::{KubernetesHandle, PLUGIN, ZoneRecords};
+use portolan_proto::{Class, ReplyRecord, Rtype, Section};
+use portolan_zone::{Zone, ZoneMap};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::directive_zones::DirectiveZones;
-use crate::directive_zones::SerialSource;
-use crate::directive_zones::fallthrough_by_zone;
+use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 use crate::zone;
-use crate::zone::SynthesizedZone;
-use crate::zone::ZoneServer;
-use crate::zone::ZoneTimes;
+use crate::zone::{SynthesizedZone, ZoneServer, ZoneTimes};
 
 /// Returns the zones of a block's `k8s_gateway` directives, and keeps them in sync with `sources`
 /// until `stop` is cancelled.

@@ -27,7 +27,4 @@ pub mod zone;
 
 pub use file::auto;
 pub use secondary::ZoneStore;
-pub use services::BlockZones;
-pub use services::LocalNames;
-pub use services::ZoneDirectives;
-pub use services::ZoneServices;
+pub use services::{BlockZones, LocalNames, ZoneDirectives, ZoneServices};

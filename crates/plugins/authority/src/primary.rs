@@ -5,28 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_proto::Class;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::MessageError;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseWriter;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_tsig::TsigExchange;
-use portolan_tsig::TsigKey;
-use portolan_tsig::TsigVerifyError;
-use portolan_tsig::unix_seconds;
-use portolan_zone::TransferDecoder;
-use portolan_zone::TransferError;
-use portolan_zone::TransferProgress;
-use portolan_zone::Zone;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpStream;
-use tokio::net::UdpSocket;
+use portolan_proto::{
+    Class, Flags, Message, MessageError, Name, Qname, Rcode, ResponseWriter, RrsetRef, Rtype,
+};
+use portolan_tsig::{TsigExchange, TsigKey, TsigVerifyError, unix_seconds};
+use portolan_zone::{TransferDecoder, TransferError, TransferProgress, Zone};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 /// A primary server from which zones are transferred.

@@ -9,13 +9,8 @@ mod zone_set;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::Weak;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
@@ -23,20 +18,13 @@ use portolan_server::NotifyHandler;
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_tsig::TsigKeyring;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-pub use self::setup::FORM;
-pub use self::setup::Primary;
-pub use self::setup::SecondaryZones;
-pub use self::setup::setup;
+pub use self::setup::{FORM, Primary, SecondaryZones, setup};
 pub use self::store::ZoneStore;
-pub(crate) use self::zone_set::SecondaryShared;
-pub(crate) use self::zone_set::SecondaryZoneSet;
-use crate::directive_zones::DirectiveZones;
-use crate::directive_zones::SerialSource;
-use crate::directive_zones::fallthrough_by_zone;
+pub(crate) use self::zone_set::{SecondaryShared, SecondaryZoneSet};
+use crate::directive_zones::{DirectiveZones, SerialSource, fallthrough_by_zone};
 use crate::primary::PrimaryServer;
 
 /// The running `secondary` directives. A reload keeps the zones of an unchanged directive, and a

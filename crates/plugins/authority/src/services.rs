@@ -7,17 +7,11 @@ use portolan_corefile::key::ServerBlockKey;
 use portolan_corefile::position::Located;
 use portolan_kubernetes::KubernetesHandle;
 use portolan_kubernetes::directive::K8sGateway;
-use portolan_server::ListenAddr;
-use portolan_server::LocalLayer;
-use portolan_server::NotifyHandler;
-use portolan_server::ResponseFilter;
-use portolan_server::ServedZones;
-use portolan_server::Stage;
-use portolan_server::StartupProgress;
-use portolan_server::TransferHandler;
-use portolan_server::ZoneStage;
-use portolan_server::bind;
 use portolan_server::bind::Bind;
+use portolan_server::{
+    ListenAddr, LocalLayer, NotifyHandler, ResponseFilter, ServedZones, Stage, StartupProgress,
+    TransferHandler, ZoneStage, bind,
+};
 use portolan_table::RecordTable;
 use portolan_table::writer::BuilderHandle;
 use portolan_telemetry::readiness_gate::ReadinessGate;
@@ -27,29 +21,21 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::active_zones::ActiveZones;
-use crate::assembly::ZoneAssembler;
 use crate::assembly::metrics::ZoneMetrics;
 use crate::assembly::names::LocalNameTracker;
 use crate::assembly::serials::SerialRegistry;
-use crate::assembly::updater;
+use crate::assembly::{ZoneAssembler, updater};
 use crate::clock::ClockReading;
 use crate::directive_zones::DirectiveZones;
-use crate::dnssec::Dnssec;
-use crate::dnssec::presigned;
-use crate::dnssec::signing::SigningContext;
-use crate::dnssec::signing::SigningServices;
-use crate::file::ZoneFile;
-use crate::file::ZoneFileTasks;
+use crate::dnssec::signing::{SigningContext, SigningServices};
+use crate::dnssec::{Dnssec, presigned};
 use crate::file::auto::ZoneDirectory;
-use crate::k8s_gateway;
-use crate::secondary::SecondaryTasks;
-use crate::secondary::SecondaryZones;
-use crate::transfer::Transfer;
-use crate::transfer::TransferServices;
-use crate::transfer::TransferredZones;
+use crate::file::{ZoneFile, ZoneFileTasks};
+use crate::secondary::{SecondaryTasks, SecondaryZones};
 use crate::transfer::secondaries::BlockSecondaries;
-use crate::zone;
+use crate::transfer::{Transfer, TransferServices, TransferredZones};
 use crate::zone::SynthesizedZone;
+use crate::{k8s_gateway, zone};
 
 /// The services that load zones and keep them up to date, shared across reloads.
 pub struct ZoneServices {

@@ -11,37 +11,24 @@ pub(crate) mod secondaries;
 mod setup;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::Weak;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use arc_swap::ArcSwap;
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
-use portolan_server::ServedZones;
-use portolan_server::TransferHandler;
-use portolan_server::TransferLimiter;
+use portolan_server::{ServedZones, TransferHandler, TransferLimiter};
 use portolan_tsig::TsigKeyring;
 use portolan_zone::JournalSet;
-use prometheus::IntCounterVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntCounterVec, Opts, Registry};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::notifier::ZoneNotifier;
 use self::notify_target::NotifyTarget;
-pub use self::setup::FORM;
-pub use self::setup::Transfer;
-pub use self::setup::TransferClients;
-pub use self::setup::TransferGrant;
-pub use self::setup::note;
-pub use self::setup::setup;
-use crate::secondary::SecondaryShared;
-use crate::secondary::SecondaryZoneSet;
+pub use self::setup::{FORM, Transfer, TransferClients, TransferGrant, note, setup};
 use crate::secondary::expiry::ExpiryMetrics;
+use crate::secondary::{SecondaryShared, SecondaryZoneSet};
 
 /// The limits, metrics and journals that all zone transfers share across reloads.
 pub(crate) struct TransferServices {

@@ -9,22 +9,12 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
+use portolan_proto::{Class, Name, ReplyRecord, Rtype, Section};
+use portolan_zone::{Zone, ZoneMap};
 use tokio::sync::watch;
 
-pub use self::setup::FORM;
-pub use self::setup::SynthesizedZone;
-pub use self::setup::ZoneServer;
-pub use self::setup::ZoneTimes;
-pub use self::setup::setup;
-use crate::directive_zones::DirectiveZones;
-use crate::directive_zones::SerialSource;
+pub use self::setup::{FORM, SynthesizedZone, ZoneServer, ZoneTimes, setup};
+use crate::directive_zones::{DirectiveZones, SerialSource};
 
 /// Returns the zones of a block's `zone` directives, in order of precedence.
 pub(crate) fn for_block(

@@ -9,20 +9,12 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use portolan_corefile::position::Located;
 use portolan_corefile::zone::list;
-use portolan_proto::Ede;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_server::DnsRequest;
-use portolan_server::FilterVerdict;
-use portolan_server::QueryFilter;
+use portolan_proto::{Ede, Name, Rcode, Rtype};
+use portolan_server::{DnsRequest, FilterVerdict, QueryFilter};
 
 use self::metrics::AclFamilies;
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
-use crate::install::CounterRegistry;
-use crate::install::Handlers;
-use crate::install::InstallContext;
+pub(crate) use self::setup::{FORM, setup};
+use crate::install::{CounterRegistry, Handlers, InstallContext};
 
 /// An `acl` directive: the access policies for queries within some zones.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -205,9 +197,7 @@ mod tests {
     use prometheus::Registry;
 
     use super::*;
-    use crate::testing::name;
-    use crate::testing::query;
-    use crate::testing::request;
+    use crate::testing::{name, query, request};
 
     fn policy(action: AclAction, types: &[Rtype], networks: &[&str]) -> AclPolicy {
         AclPolicy {
@@ -246,10 +236,7 @@ mod tests {
 
     #[test]
     fn the_first_matching_policy_decides() {
-        use AclAction::Allow;
-        use AclAction::Block;
-        use AclAction::Drop;
-        use AclAction::Filter;
+        use AclAction::{Allow, Block, Drop, Filter};
         let rules = [
             AclRule {
                 zones: vec![name("home.test")],

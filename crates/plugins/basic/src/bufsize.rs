@@ -1,18 +1,14 @@
 //! The `bufsize` directive: limits the size of UDP responses.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
-use portolan_server::DnsRequest;
-use portolan_server::FilterVerdict;
-use portolan_server::QueryFilter;
+use portolan_server::{DnsRequest, FilterVerdict, QueryFilter};
 
-use crate::install::Handlers;
-use crate::install::InstallContext;
+use crate::install::{Handlers, InstallContext};
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("bufsize [OCTETS]").arguments(&[ArgumentForm::word("octets")]);
@@ -87,8 +83,7 @@ mod tests {
     use std::sync::Arc;
 
     use portolan_proto::Qname;
-    use portolan_server::BlockComponents;
-    use portolan_server::RuntimeBlock;
+    use portolan_server::{BlockComponents, RuntimeBlock};
 
     use super::*;
 

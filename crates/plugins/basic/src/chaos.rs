@@ -2,28 +2,15 @@
 
 use std::sync::Arc;
 
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::Stage;
-use portolan_server::StageResult;
-use portolan_server::host_name;
+use portolan_proto::{Class, DecodedReply, Flags, Name, Rcode, ReplyRecord, Rtype, Section};
+use portolan_server::{DnsRequest, Stage, StageResult, host_name};
 
-use crate::install::Handlers;
-use crate::install::InstallContext;
+use crate::install::{Handlers, InstallContext};
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("chaos [VERSION] [AUTHORS...]")
     .arguments(&[
@@ -154,8 +141,7 @@ mod tests {
     use portolan_proto::Query;
 
     use super::*;
-    use crate::testing::query_with;
-    use crate::testing::request;
+    use crate::testing::{query_with, request};
 
     /// Returns the RDATA of the answers to a query, or `None` if the stage passes the query on.
     fn query_chaos(name: &str, qtype: Rtype, class: Class) -> Option<Vec<Vec<u8>>> {

@@ -11,24 +11,12 @@ use std::sync::Arc;
 
 use ipnet::Ipv6Net;
 use portolan_corefile::position::Located;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::ResponseFilter;
-use portolan_server::ResponseRewriter;
-use portolan_server::RewrittenQuery;
+use portolan_proto::{Class, DecodedReply, Flags, Message, Rcode, Rtype, Section};
+use portolan_server::{DnsRequest, ResponseFilter, ResponseRewriter, RewrittenQuery};
 use prometheus::IntCounter;
 
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
-use crate::install::Handlers;
-use crate::install::InstallContext;
-use crate::install::ResponsePhase;
+pub(crate) use self::setup::{FORM, setup};
+use crate::install::{Handlers, InstallContext, ResponsePhase};
 
 /// The settings of the `dns64` directive: the prefix, and the queries that are translated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

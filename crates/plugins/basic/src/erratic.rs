@@ -2,29 +2,17 @@
 
 mod setup;
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use portolan_corefile::position::Located;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::Stage;
-use portolan_server::StageResult;
+use portolan_proto::{Class, DecodedReply, Flags, Rcode, ReplyRecord, Rtype, Section};
+use portolan_server::{DnsRequest, Stage, StageResult};
 
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
-use crate::install::Handlers;
-use crate::install::InstallContext;
+pub(crate) use self::setup::{FORM, setup};
+use crate::install::{Handlers, InstallContext};
 
 /// The settings of the `erratic` directive. Responses are numbered from 0, and an amount of 0
 /// disables that behavior.

@@ -5,20 +5,13 @@ mod setup;
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_server::DnsRequest;
-use portolan_server::FilterVerdict;
-use portolan_server::QueryFilter;
-use portolan_server::ResponseFilter;
-use portolan_server::ResponseRewriter;
-use portolan_server::RewrittenQuery;
+use portolan_proto::{DecodedReply, Flags};
+use portolan_server::{
+    DnsRequest, FilterVerdict, QueryFilter, ResponseFilter, ResponseRewriter, RewrittenQuery,
+};
 
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
-use crate::install::Handlers;
-use crate::install::InstallContext;
-use crate::install::ResponsePhase;
+pub(crate) use self::setup::{FORM, setup};
+use crate::install::{Handlers, InstallContext, ResponsePhase};
 
 /// The settings of the `header` directive: the flags to change in queries and in responses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,16 +2,10 @@
 //! to which it adds its handlers.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use portolan_server::QueryFilter;
-use portolan_server::ResponseFilter;
-use portolan_server::Stage;
-use prometheus::IntCounterVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use portolan_server::{QueryFilter, ResponseFilter, Stage};
+use prometheus::{IntCounterVec, Opts, Registry};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

@@ -37,10 +37,7 @@ mod pattern;
 #[cfg(test)]
 mod testing;
 
-pub use install::CounterRegistry;
-pub use install::Handlers;
-pub use install::InstallContext;
-pub use install::ResponsePhase;
+pub use install::{CounterRegistry, Handlers, InstallContext, ResponsePhase};
 pub use pattern::Pattern;
 
 // The directives are parsed, listed and installed in this order. `Vec` marks one that may be

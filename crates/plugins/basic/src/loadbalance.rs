@@ -13,21 +13,13 @@ use arc_swap::ArcSwap;
 use ipnet::IpNet;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::rotated;
-use portolan_server::DnsRequest;
-use portolan_server::ResponseFilter;
-use portolan_server::RotationCounters;
+use portolan_proto::{Message, Name, Rcode, rotated};
+use portolan_server::{DnsRequest, ResponseFilter, RotationCounters};
 use rand::RngExt as _;
 
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
+pub(crate) use self::setup::{FORM, setup};
 use self::weights::AddressWeights;
-use crate::install::Handlers;
-use crate::install::InstallContext;
-use crate::install::ResponsePhase;
+use crate::install::{Handlers, InstallContext, ResponsePhase};
 
 /// The settings of the `loadbalance` directive, which orders the addresses in an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,17 +128,10 @@ impl ResponseFilter for LoadBalanceFilter {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Class;
-    use portolan_proto::DecodedReply;
-    use portolan_proto::Query;
-    use portolan_proto::ReplyRecord;
-    use portolan_proto::Rtype;
-    use portolan_proto::Section;
+    use portolan_proto::{Class, DecodedReply, Query, ReplyRecord, Rtype, Section};
 
     use super::*;
-    use crate::testing::name;
-    use crate::testing::query;
-    use crate::testing::request;
+    use crate::testing::{name, query, request};
 
     pub(super) fn addresses() -> Vec<IpAddr> {
         ["192.0.2.1", "192.0.2.2", "198.51.100.1"]

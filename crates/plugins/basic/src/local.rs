@@ -2,29 +2,17 @@
 
 mod setup;
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Rdata;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::Stage;
-use portolan_server::StageResult;
+use portolan_proto::{
+    Class, DecodedReply, Flags, Name, Qname, Rcode, Rdata, ReplyRecord, Rtype, Section,
+};
+use portolan_server::{DnsRequest, Stage, StageResult};
 
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
-use crate::install::Handlers;
-use crate::install::InstallContext;
+pub(crate) use self::setup::{FORM, setup};
+use crate::install::{Handlers, InstallContext};
 
 /// The settings of the `local` directive, which answers queries for `localhost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,8 +174,7 @@ mod tests {
     use portolan_proto::Query;
 
     use super::*;
-    use crate::testing::query;
-    use crate::testing::request;
+    use crate::testing::{query, request};
 
     /// Returns the response code and the section, type and owner of the only record, or `None` if
     /// the query is passed on.
@@ -213,8 +200,7 @@ mod tests {
 
     #[test]
     fn names_of_this_host_are_answered_and_no_others() {
-        use Section::Answer;
-        use Section::Authority;
+        use Section::{Answer, Authority};
         let (found, missing) = (Rcode::NOERROR, Rcode::NXDOMAIN);
         let nets = "127.in-addr.arpa.";
         for (name, qtype, expected) in [

@@ -5,16 +5,10 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_flag;
-use portolan_proto::Message;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::ResponseFilter;
+use portolan_proto::{Message, Rcode, Rtype, Section};
+use portolan_server::{DnsRequest, ResponseFilter};
 
-use crate::install::Handlers;
-use crate::install::InstallContext;
-use crate::install::ResponsePhase;
+use crate::install::{Handlers, InstallContext, ResponsePhase};
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("minimal");
 
@@ -63,16 +57,10 @@ impl ResponseFilter for MinimalResponseFilter {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Class;
-    use portolan_proto::DecodedReply;
-    use portolan_proto::Flags;
-    use portolan_proto::Query;
-    use portolan_proto::ReplyRecord;
+    use portolan_proto::{Class, DecodedReply, Flags, Query, ReplyRecord};
 
     use super::*;
-    use crate::testing::name;
-    use crate::testing::query;
-    use crate::testing::request;
+    use crate::testing::{name, query, request};
 
     /// Filters a response with one record in each of `sections`, and returns the sections of the
     /// remaining records.
@@ -100,9 +88,7 @@ mod tests {
 
     #[test]
     fn only_a_response_with_an_answer_loses_its_other_sections() {
-        use Section::Additional;
-        use Section::Answer;
-        use Section::Authority;
+        use Section::{Additional, Answer, Authority};
         let all = [Answer, Answer, Authority, Additional];
         assert_eq!(remaining_sections(Rcode::NOERROR, &all), [Answer, Answer]);
         assert_eq!(remaining_sections(Rcode::NXDOMAIN, &all), all);

@@ -1,16 +1,12 @@
 //! The `nsid` directive: returns a server identifier to clients that request one (RFC 5001).
 
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
-use portolan_server::ResponseFilter;
-use portolan_server::host_name;
+use portolan_server::{ResponseFilter, host_name};
 
-use crate::install::Handlers;
-use crate::install::InstallContext;
-use crate::install::ResponsePhase;
+use crate::install::{Handlers, InstallContext, ResponsePhase};
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("nsid [NAME]").arguments(&[ArgumentForm::words("name")]);

@@ -8,26 +8,14 @@ use std::str::FromStr as _;
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_server::DnsRequest;
-use portolan_server::FilterVerdict;
-use portolan_server::QueryFilter;
-use portolan_server::ResponseRewriter;
-use portolan_server::RewrittenQuery;
+use portolan_proto::{Class, DecodedReply, Name, Rcode, Rtype};
+use portolan_server::{DnsRequest, FilterVerdict, QueryFilter, ResponseRewriter, RewrittenQuery};
 use regex::Regex;
 
 use self::options::EdnsOptionList;
-pub use self::options::OptionAction;
-pub use self::options::OptionData;
-pub use self::options::OptionRewrite;
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
-use crate::install::Handlers;
-use crate::install::InstallContext;
+pub use self::options::{OptionAction, OptionData, OptionRewrite};
+pub(crate) use self::setup::{FORM, setup};
+use crate::install::{Handlers, InstallContext};
 use crate::pattern::Pattern;
 
 /// One rule of the `rewrite` directive.

@@ -8,27 +8,15 @@ use std::sync::Arc;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::position::Located;
 use portolan_corefile::zone::list;
-use portolan_gotemplate::Template as GoTemplate;
-use portolan_gotemplate::TemplateValue;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::Stage;
-use portolan_server::StageResult;
+use portolan_gotemplate::{Template as GoTemplate, TemplateValue};
+use portolan_proto::{
+    Class, DecodedReply, Ede, Flags, Name, Query, Rcode, ReplyRecord, Rtype, Section,
+};
+use portolan_server::{DnsRequest, Stage, StageResult};
 use portolan_zone::read_record;
 
-pub(crate) use self::setup::FORM;
-pub(crate) use self::setup::setup;
-use crate::install::Handlers;
-use crate::install::InstallContext;
+pub(crate) use self::setup::{FORM, setup};
+use crate::install::{Handlers, InstallContext};
 use crate::pattern::Pattern;
 
 /// The settings of one `template` directive, which generates responses from the query.

@@ -1,26 +1,17 @@
 //! Helpers shared by the tests of this crate.
 
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::lexer::lex;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::BlockSetup;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::RawProperty;
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
-use portolan_server::DnsRequest;
-use portolan_server::Transport;
+use portolan_corefile::token::{RawBlock, RawDirective, RawProperty};
+use portolan_proto::{Class, Name, Query, Rdata, Rtype};
+use portolan_server::{DnsRequest, Transport};
 
-use crate::BasicDirectives;
-use crate::DirectiveGroup;
+use crate::{BasicDirectives, DirectiveGroup};
 
 /// Builds a query as a stub resolver sends it: RD set, no EDNS, ID 7, and the name's case
 /// preserved.

@@ -8,21 +8,10 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::read_flag;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::Stage;
-use portolan_server::StageResult;
-use portolan_server::Transport;
+use portolan_proto::{Class, DecodedReply, Flags, Name, Rcode, ReplyRecord, Rtype, Section};
+use portolan_server::{DnsRequest, Stage, StageResult, Transport};
 
-use crate::install::Handlers;
-use crate::install::InstallContext;
+use crate::install::{Handlers, InstallContext};
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("whoami");
 

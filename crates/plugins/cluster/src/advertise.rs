@@ -5,21 +5,13 @@
 //! interfaces.
 
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::Path;
 
-use portolan_proto::is_documentation;
-use portolan_proto::is_private;
+use portolan_proto::{is_documentation, is_private};
 
-use crate::config::ClusterAddress;
-use crate::config::ClusterConfig;
-use crate::interfaces::LocalInterface;
-use crate::interfaces::interfaces;
-use crate::interfaces::is_bridge;
+use crate::config::{ClusterAddress, ClusterConfig};
+use crate::interfaces::{LocalInterface, interfaces, is_bridge};
 use crate::seeds::SeedResolver;
 
 #[cfg(test)]

@@ -1,17 +1,10 @@
 //! Attaches layers of the record table to the cluster, so that they hold the records of all
 //! members.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use portolan_table::ChangeBatch;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
-use portolan_table::SourceFeed;
-use tokio::sync::Notify;
-use tokio::sync::mpsc;
+use portolan_table::{ChangeBatch, DesiredState, LayerId, SourceFeed};
+use tokio::sync::{Notify, mpsc};
 
 /// A handle that connects a directive's table layers to the cluster: local records are sent to the
 /// other members, and their records are added to the layers.

@@ -1,32 +1,22 @@
 //! The handle through which the rest of the server uses its cluster member.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
-use portolan_table::ChangeBatch;
-use portolan_table::PublisherElection;
-use portolan_target::HealthBallot;
-use portolan_target::PeerVotes;
-use tokio::runtime::Builder;
-use tokio::runtime::Runtime;
-use tokio::sync::Notify;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use portolan_table::{ChangeBatch, PublisherElection};
+use portolan_target::{HealthBallot, PeerVotes};
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::attachment::LayerAttachment;
-use crate::attachment::LayerFeed;
-use crate::config::ClusterConfig;
-use crate::config::ClusterSettings;
+use crate::attachment::{LayerAttachment, LayerFeed};
+use crate::config::{ClusterConfig, ClusterSettings};
 use crate::member::MemberStatus;
 use crate::metrics::ClusterMetrics;
-use crate::shared::ClusterShared;
-use crate::shared::report_not_started;
+use crate::shared::{ClusterShared, report_not_started};
 use crate::start_error::ClusterStartError;
 use crate::task::ClusterTask;
 use crate::versions::ZoneVersionExchange;

@@ -5,17 +5,13 @@
 //! warning. The protocol has no field for the project. But Compose names containers
 //! `PROJECT-SERVICE-1`, and the container's name is part of each source's description.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_problems::{Problem, ProblemReporter};
+use portolan_proto::{Name, Rdata};
 use portolan_table::RecordRow;
 
-use crate::features::is_derived;
-use crate::features::is_standby;
+use crate::features::{is_derived, is_standby};
 use crate::member::MemberId;
 use crate::problems;
 

@@ -5,29 +5,22 @@ mod environment;
 mod secret;
 mod values;
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use ipnet::IpNet;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::setting;
-use portolan_corefile::setting::read_list;
-use portolan_corefile::setting::read_value;
+use portolan_corefile::setting::{read_list, read_value};
 use portolan_corefile::token::Token;
-use portolan_corefile::words::ArgumentCursor;
-use portolan_corefile::words::is_true;
+use portolan_corefile::words::{ArgumentCursor, is_true};
 
 pub use self::values::ClusterSeed;
 use self::values::DEFAULT_DISCOVERY_PORT;
-use crate::config::ClusterAddress;
-use crate::config::ClusterConfig;
-use crate::config::ClusterSecret;
-use crate::config::ClusterSettings;
-use crate::config::ReplicationRules;
-use crate::config::Seed;
+use crate::config::{
+    ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, ReplicationRules, Seed,
+};
 
 /// The cluster settings of `docker-cluster`, which share names with other servers.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,8 +13,7 @@
 //! Messages carry no sender; a message that needs one must include it.
 
 use std::fmt;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,8 +23,7 @@ use delegate::GossipDelegate;
 use gate::AdmissionGate;
 use ipnet::IpNet;
 use memberlist::Memberlist;
-use memberlist_proto::MaybeResolvedAddress;
-use memberlist_proto::SecretKey;
+use memberlist_proto::{MaybeResolvedAddress, SecretKey};
 use queue::BroadcastQueue;
 use tokio::sync::mpsc;
 use tokio::time::timeout;

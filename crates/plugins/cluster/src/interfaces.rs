@@ -1,14 +1,12 @@
 //! The addresses and networks of this machine.
 
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::IpNet;
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
-use nix::sys::socket::SockaddrLike as _;
-use nix::sys::socket::SockaddrStorage;
+use nix::sys::socket::{SockaddrLike as _, SockaddrStorage};
 
 /// One address of a network interface of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]

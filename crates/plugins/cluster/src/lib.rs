@@ -56,18 +56,13 @@ mod wire;
 
 pub use active::ActiveClusters;
 pub use advertise::AdvertiseError;
-pub use attachment::LayerAttachment;
-pub use attachment::LayerFeed;
+pub use attachment::{LayerAttachment, LayerFeed};
 pub use cluster::ClusterHandle;
-pub use config::ClusterAddress;
-pub use config::ClusterConfig;
-pub use config::ClusterSecret;
-pub use config::ClusterSettings;
-pub use config::ReplicationRules;
-pub use config::Seed;
+pub use config::{
+    ClusterAddress, ClusterConfig, ClusterSecret, ClusterSettings, ReplicationRules, Seed,
+};
 pub use member::MemberStatus;
 pub use metrics::ClusterMetrics;
 pub use panics::note_panic;
 pub use start_error::ClusterStartError;
-pub use versions::ZoneVersion;
-pub use versions::ZoneVersionExchange;
+pub use versions::{ZoneVersion, ZoneVersionExchange};

@@ -1,11 +1,9 @@
 //! Assigns numeric keys to this server's sources for replication.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
+use portolan_table::{RecordRow, RecordSource};
 
 use crate::features::DERIVED_KEY_BIT;
 use crate::replication::LocalChange;

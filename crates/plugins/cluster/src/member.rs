@@ -3,8 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The ID of one member process: its name plus a random number drawn at start, so that restarts and
 /// duplicate names still give distinct members.

@@ -1,7 +1,6 @@
 //! Writes replication notices to the log and the metrics.
 
-use crate::metrics::ClusterGauges;
-use crate::metrics::ClusterMetrics;
+use crate::metrics::{ClusterGauges, ClusterMetrics};
 use crate::replication::ReplicationNotice;
 
 /// The reporter that logs replication notices and counts them in metrics.

@@ -1,11 +1,9 @@
 //! The problems that a cluster member reports.
 
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
 
 use crate::config::Seed;

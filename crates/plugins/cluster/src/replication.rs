@@ -33,13 +33,10 @@
 //! records once they have the new ones. The order in which members appear cannot be used for this,
 //! because a member that has just joined learns of both at once.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rand::SeedableRng as _;
@@ -52,11 +49,7 @@ use self::tombstones::Tombstones;
 use self::votes::BallotExchange;
 use crate::config::ReplicationRules;
 use crate::member::MemberId;
-use crate::wire::LeaveNotice;
-use crate::wire::MAX_ORIGIN;
-use crate::wire::Message;
-use crate::wire::PullRequest;
-use crate::wire::SourceRecords;
+use crate::wire::{LeaveNotice, MAX_ORIGIN, Message, PullRequest, SourceRecords};
 
 mod desired_sets;
 mod faults;
@@ -73,13 +66,10 @@ mod tombstones;
 mod votes;
 
 pub(crate) use desired_sets::MISSING_GRACE;
-pub(crate) use model::LocalChange;
-pub(crate) use model::MemberView;
-pub(crate) use model::OutgoingMessage;
-pub(crate) use model::RemoteChange;
-pub(crate) use model::ReplicationActions;
-pub(crate) use model::ReplicationNotice;
-pub(crate) use model::WithdrawalReason;
+pub(crate) use model::{
+    LocalChange, MemberView, OutgoingMessage, RemoteChange, ReplicationActions, ReplicationNotice,
+    WithdrawalReason,
+};
 pub(crate) use rounds::TOO_MANY_RECORDS;
 pub(crate) use serve::RejectionCounts;
 

@@ -1,17 +1,12 @@
 //! The state that the cluster task shares with its handle, and the report of a failed start.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
 use portolan_table::PublisherElection;
-use portolan_target::HealthBallot;
-use portolan_target::PeerVotes;
-use tokio::sync::Notify;
-use tokio::sync::watch;
+use portolan_target::{HealthBallot, PeerVotes};
+use tokio::sync::{Notify, watch};
 
 use crate::attachment::AttachmentState;
 use crate::config::ClusterConfig;

@@ -1,12 +1,9 @@
 //! Validation of the records that other members announce.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portolan_namespace::SensitiveNameKind;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use portolan_table::RecordRow;
 
 const REVERSE_ZONES: [&[u8]; 2] = [b"\x07in-addr\x04arpa\x00", b"\x03ip6\x04arpa\x00"];

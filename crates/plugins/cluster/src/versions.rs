@@ -3,17 +3,12 @@
 //! A secondary may query any member, so members that serve the same content must use the same
 //! serial. The code that serves the zones decides how to react to a received version.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portolan_proto::Name;
-use tokio::sync::Notify;
-use tokio::sync::broadcast;
+use tokio::sync::{Notify, broadcast};
 
 use crate::member::MemberId;
 

@@ -16,9 +16,7 @@
 use std::sync::Arc;
 
 use portolan_proto::Rdata;
-use portolan_table::DesiredBySource;
-use portolan_table::JobOffers;
-use portolan_table::RecordRow;
+use portolan_table::{DesiredBySource, JobOffers, RecordRow};
 use portolan_target::HealthBallot;
 
 use crate::member::MemberId;
@@ -30,9 +28,7 @@ mod write;
 
 pub(crate) use error::WireError;
 pub(crate) use read::skip_unknown_kinds;
-pub(crate) use write::DeltaPacker;
-pub(crate) use write::DigestBuilder;
-pub(crate) use write::snapshot;
+pub(crate) use write::{DeltaPacker, DigestBuilder, snapshot};
 
 /// The protocol version. Members with different versions cannot form a cluster.
 pub(crate) const PROTOCOL: u8 = 1;

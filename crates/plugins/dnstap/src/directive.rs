@@ -4,18 +4,14 @@ use std::fmt;
 use std::path::PathBuf;
 
 use portolan_corefile::address::ListenAddress;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::IgnoredExtent;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
+use portolan_corefile::form::{
+    ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm, TomlShape,
+};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
-use portolan_corefile::words::ArgumentCursor;
-use portolan_corefile::words::parse_integer;
+use portolan_corefile::words::{ArgumentCursor, parse_integer};
 
 /// The syntax of the `dnstap` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("dnstap ENDPOINT [full] [BUFFER [QUEUE]]")

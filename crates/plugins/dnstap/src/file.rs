@@ -1,15 +1,10 @@
 //! Writing of a dnstap frame stream to a file.
 
-use std::fs;
 use std::fs::File;
-use std::io;
-use std::io::BufReader;
-use std::io::Read as _;
-use std::io::Write as _;
-use std::os::unix::fs::MetadataExt as _;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::io::{BufReader, Read as _, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::frame::ControlFrame;
 

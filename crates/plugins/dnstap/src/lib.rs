@@ -16,6 +16,5 @@ mod output;
 mod problems;
 mod socket;
 
-pub use logger::DnstapLogger;
-pub use logger::check;
+pub use logger::{DnstapLogger, check};
 pub use output::DnstapOutputs;

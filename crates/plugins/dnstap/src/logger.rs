@@ -5,23 +5,15 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::Context as _;
-use portolan_client::HostPort;
-use portolan_client::ServerEndpoint;
-use portolan_client::client_config;
-use portolan_client::system_authorities;
+use portolan_client::{HostPort, ServerEndpoint, client_config, system_authorities};
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
-use portolan_server::QueryEvent;
-use portolan_server::QueryLog;
+use portolan_server::{QueryEvent, QueryLog};
 
-use crate::directive::Dnstap;
-use crate::directive::DnstapEndpoint;
-use crate::message::ClientExchange;
-use crate::message::DnstapEncoder;
-use crate::output::DnstapDestination;
-use crate::output::DnstapOutput;
-use crate::output::DnstapOutputs;
+use crate::directive::{Dnstap, DnstapEndpoint};
+use crate::message::{ClientExchange, DnstapEncoder};
+use crate::output::{DnstapDestination, DnstapOutput, DnstapOutputs};
 
 const VERSION: &str = concat!("Portolan-", env!("CARGO_PKG_VERSION"));
 

@@ -1,8 +1,7 @@
 //! Encoding of the messages in `dnstap.proto`. They are only written and use three wire types, so a
 //! hand-written encoder is less code than declaring them for a Protocol Buffers library.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::SystemTime;
 
 use portolan_server::Transport;

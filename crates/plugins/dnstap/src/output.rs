@@ -1,33 +1,24 @@
 //! Buffered dnstap outputs: a bounded buffer for each destination, and the task that drains it.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::mem;
 use std::path::PathBuf;
 use std::pin::pin;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::Weak;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
+use std::{io, mem};
 
-use portolan_client::Backoff;
-use portolan_client::ServerEndpoint;
+use portolan_client::{Backoff, ServerEndpoint};
 use portolan_problems::ProblemReporter;
-use prometheus::IntCounter;
-use prometheus::Registry;
+use prometheus::{IntCounter, Registry};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use crate::file::FrameFile;
 use crate::frame::ControlFrame;
-use crate::problems::DNSTAP_FAILS;
-use crate::problems::dnstap_fails;
+use crate::problems::{DNSTAP_FAILS, dnstap_fails};
 use crate::socket::CollectorConnection;
 
 /// The registry of the process's dnstap outputs. Server blocks and reloads that name the same

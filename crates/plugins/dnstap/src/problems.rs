@@ -1,10 +1,10 @@
 //! The problem of a destination that cannot be written.
 
-use std::io::ErrorKind;
-use std::io::{self};
+use std::io::{
+    ErrorKind, {self},
+};
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 
 pub(crate) const DNSTAP_FAILS: ProblemKind = ProblemKind::warning("dnstap_fails");
 

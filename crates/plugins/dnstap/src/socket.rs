@@ -3,10 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use portolan_client::ByteStream;
-use portolan_client::ServerEndpoint;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
+use portolan_client::{ByteStream, ServerEndpoint};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use crate::frame::ControlFrame;

@@ -1,20 +1,14 @@
 //! Health checks that container labels request. Rows pass through here on their way to the table,
 //! and those whose address fails its check are marked as down.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_health::HealthProbe;
-use portolan_health::HealthProber;
+use portolan_health::{HealthProbe, HealthProber};
 use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::LayerId;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{LayerId, RecordRow, RecordSource, SourceChange};
 use tokio::sync::watch;
 
 use crate::config::DockerConfig;
@@ -23,13 +17,10 @@ use crate::failing_check::FailingCheck;
 use crate::host_ip::host_addresses;
 use crate::inventory::ContainerInventory;
 use crate::labels::LabelCheck;
-use crate::probe_policy::ProbeRefusal;
-use crate::probe_policy::permit;
-use crate::problems::CHECK_SKIPPED;
-use crate::problems::NO_CONTAINER_ADDRESS;
-use crate::problems::PLUGIN;
-use crate::problems::TARGET_DOWN;
-use crate::problems::{self};
+use crate::probe_policy::{ProbeRefusal, permit};
+use crate::problems::{
+    CHECK_SKIPPED, NO_CONTAINER_ADDRESS, PLUGIN, TARGET_DOWN, {self},
+};
 
 /// The health checks of the containers of one Docker engine.
 pub(crate) struct ContainerChecks {

@@ -3,20 +3,13 @@
 //! `swarm` also `/services`, `/tasks` and `/nodes`. All paths except `/_ping` are prefixed with the
 //! API version.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::Stream;
-use futures_util::TryStreamExt as _;
-use futures_util::stream;
-use hyper::Request;
-use hyper::Response;
+use futures_util::{Stream, TryStreamExt as _, stream};
 use hyper::body::Incoming;
-use portolan_client::HttpClient;
-use portolan_client::HttpError;
-use portolan_client::read_body;
+use hyper::{Request, Response};
+use portolan_client::{HttpClient, HttpError, read_body};
 use serde::Deserialize;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -27,14 +20,11 @@ use crate::config::DockerConfig;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::events::event_stream;
-use crate::inspection;
 use crate::list::ContainerList;
-use crate::model::ContainerEvent;
-use crate::model::InspectionResult;
-use crate::model::ObservedContainer;
-use crate::swarm;
+use crate::model::{ContainerEvent, InspectionResult, ObservedContainer};
 use crate::swarm::SwarmService;
 use crate::version::VersionPrefix;
+use crate::{inspection, swarm};
 
 /// Timeout of `/_ping`. It is long because a starting engine accepts connections before it
 /// responds.
@@ -369,8 +359,7 @@ async fn error_from_response(answer: Response<Incoming>) -> EngineError {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncReadExt as _;
-    use tokio::io::AsyncWriteExt as _;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
     use super::*;

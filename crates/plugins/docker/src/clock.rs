@@ -1,9 +1,6 @@
 //! The clocks that the tasks of this crate read.
 
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Returns the current time from tokio's clock, which tests can pause.
 pub(crate) fn now() -> Instant {

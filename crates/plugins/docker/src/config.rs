@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_health::HealthProber;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
+use portolan_table::{DesiredState, LayerId};
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
 

@@ -10,23 +10,18 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::fallthrough;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::host_ip::HostAddresses;
-use portolan_corefile::host_ip::read_host;
+use portolan_corefile::host_ip::{HostAddresses, read_host};
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::setting;
 use portolan_corefile::token::Token;
-use portolan_corefile::unknown_action::UnknownAction;
-use portolan_corefile::unknown_action::VALID_ACTIONS;
-use portolan_corefile::values::networks;
-use portolan_corefile::values::read_ttl;
+use portolan_corefile::unknown_action::{UnknownAction, VALID_ACTIONS};
+use portolan_corefile::values::{networks, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::{fallthrough, setting};
 use portolan_proto::Name;
 use portolan_target::AddressTarget;
-use portolan_text::LabelSelector;
-use portolan_text::NamePattern;
+use portolan_text::{LabelSelector, NamePattern};
 
 /// The settings of `docker-cluster` that concern the containers of this host and their names.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,13 +1,10 @@
 //! The address of a Docker Engine's API.
 
 use std::fmt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use portolan_client::CertificateError;
-use portolan_client::HostPort;
-use portolan_client::ServerEndpoint;
+use portolan_client::{CertificateError, HostPort, ServerEndpoint};
 
 use crate::tls;
 

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::directive::DockerSettings;
-use crate::endpoint::EndpointError;
-use crate::endpoint::EngineEndpoint;
+use crate::endpoint::{EndpointError, EngineEndpoint};
 
 /// An invalid engine address. The message names the setting that it comes from.
 #[derive(Debug, thiserror::Error)]

@@ -2,8 +2,7 @@
 
 use std::io;
 
-use portolan_client::CertificateError;
-use portolan_client::HttpError;
+use portolan_client::{CertificateError, HttpError};
 
 /// The failure of a request to a Docker Engine.
 #[derive(Debug, thiserror::Error)]

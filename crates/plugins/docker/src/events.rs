@@ -2,17 +2,13 @@
 
 use std::sync::Arc;
 
-use futures_util::Stream;
-use futures_util::stream;
+use futures_util::{Stream, stream};
 use hyper::body::Incoming;
 use portolan_client::BodyLines;
 use serde::Deserialize;
 
 use crate::error::EngineError;
-use crate::model::ContainerEvent;
-use crate::model::EventAction;
-use crate::model::Labels;
-use crate::model::strip_leading_slash;
+use crate::model::{ContainerEvent, EventAction, Labels, strip_leading_slash};
 
 /// Maximum size of an event in octets. An event contains all labels of its container.
 const MAX_EVENT_SIZE: usize = 16 << 20;

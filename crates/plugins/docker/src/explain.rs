@@ -8,27 +8,20 @@ pub(crate) mod container_match;
 mod near_miss;
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portolan_proto::Name;
-use tokio::sync::Mutex;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-pub use self::container_match::ContainerMatch;
-pub use self::container_match::MatchReason;
+pub use self::container_match::{ContainerMatch, MatchReason};
 use crate::client::EngineClient;
 use crate::clock::now;
 use crate::config::DockerConfig;
 use crate::inventory::ContainerInventory;
 use crate::list::ContainerList;
-use crate::model::HealthStatus;
-use crate::model::ObservedContainer;
-use crate::model::WorkloadKind;
+use crate::model::{HealthStatus, ObservedContainer, WorkloadKind};
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
 

@@ -2,18 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 
 use crate::escape::escape_for_log;
-use crate::inventory::AddressProblem;
-use crate::inventory::InventoryProblem;
-use crate::labels::IgnoredValues;
-use crate::labels::MisspelledTarget;
+use crate::inventory::{AddressProblem, InventoryProblem};
+use crate::labels::{IgnoredValues, MisspelledTarget};
 use crate::metrics::DockerMetrics;
 use crate::model::WorkloadKind;
-use crate::problems::PLUGIN;
-use crate::problems::{self};
+use crate::problems::{
+    PLUGIN, {self},
+};
 
 /// Maximum number of container faults that are remembered as already logged.
 const MAX_LOGGED: usize = 4_096;

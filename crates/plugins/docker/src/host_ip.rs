@@ -10,11 +10,9 @@
 //! same interface is preferred.
 
 use std::net::IpAddr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use address::LocalAddress;
-use address::is_reachable;
+use address::{LocalAddress, is_reachable};
 use system::HostAddressSnapshot;
 
 mod address;
@@ -28,9 +26,7 @@ mod system;
 mod tests;
 
 pub use container_warning::warn_of_container_address;
-pub use follow::AddressReporter;
-pub use follow::AddressRequester;
-pub use follow::HostContext;
+pub use follow::{AddressReporter, AddressRequester, HostContext};
 pub use lost::LostAddresses;
 
 /// The time for which an address may be missing before it is dropped or replaced by one of another

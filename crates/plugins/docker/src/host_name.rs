@@ -2,15 +2,9 @@
 
 use std::net::IpAddr;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::ChangeBatch;
-use portolan_table::LayerId;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{ChangeBatch, LayerId, RecordRow, RecordSource, SourceChange};
+use tokio::sync::{mpsc, watch};
 
 use crate::directive::DockerSettings;
 use crate::host_ip::HostContext;

@@ -10,13 +10,8 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::details::ContainerDetails;
-use crate::model::HealthStatus;
-use crate::model::Labels;
-use crate::model::ObservedContainer;
-use crate::model::ProcessState;
-use crate::model::strip_leading_slash;
-use crate::network::ContainerNetworks;
-use crate::network::NetworkModeJson;
+use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState, strip_leading_slash};
+use crate::network::{ContainerNetworks, NetworkModeJson};
 use crate::pattern::project;
 use crate::variables::NginxProxyVariables;
 

@@ -31,8 +31,7 @@
 //! If names point to a container's own address, another container may be assigned that address
 //! while they linger. They are then removed immediately ([`ReleasedAddresses`]).
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -40,8 +39,7 @@ use std::time::Instant;
 use portolan_proto::Name;
 
 use self::clashes::NameClashDetector;
-use self::container::InspectionState;
-use self::container::TrackedContainer;
+use self::container::{InspectionState, TrackedContainer};
 use self::limits::MAX_CONTAINERS;
 use self::mislabeled::MislabeledContainers;
 use self::recent_exits::RecentExits;
@@ -77,12 +75,8 @@ mod serving;
 mod timers;
 mod unused_networks;
 
-pub(crate) use actions::InspectionRequest;
-pub(crate) use actions::InventoryActions;
-pub(crate) use actions::ServingNotice;
-pub(crate) use faults::AddressProblem;
-pub(crate) use faults::InventoryProblem;
-pub(crate) use faults::LabelDiagnostics;
+pub(crate) use actions::{InspectionRequest, InventoryActions, ServingNotice};
+pub(crate) use faults::{AddressProblem, InventoryProblem, LabelDiagnostics};
 
 /// The state machine that tracks the containers and services of one engine.
 #[derive(Debug)]

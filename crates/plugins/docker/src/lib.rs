@@ -56,32 +56,21 @@ mod variables;
 mod version;
 mod watcher;
 
-pub use config::DEFAULT_RECONCILE;
-pub use config::DockerConfig;
-pub use endpoint::EndpointError;
-pub use endpoint::EngineEndpoint;
+pub use config::{DEFAULT_RECONCILE, DockerConfig};
+pub use endpoint::{EndpointError, EngineEndpoint};
 pub use engines::EngineSettingError;
-pub use explain::ContainerMatch;
-pub use explain::DockerExplainer;
-pub use explain::MatchReason;
+pub use explain::{ContainerMatch, DockerExplainer, MatchReason};
 pub use failing_check::FailingCheck;
-pub use host_ip::AddressReporter;
-pub use host_ip::AddressRequester;
-pub use host_ip::HostContext;
-pub use host_ip::HostIps;
-pub use host_ip::LostAddresses;
-pub use host_ip::host_addresses;
-pub use host_ip::warn_of_container_address;
+pub use host_ip::{
+    AddressReporter, AddressRequester, HostContext, HostIps, LostAddresses, host_addresses,
+    warn_of_container_address,
+};
 pub use host_name::serve_host_names;
-pub use labels::MAX_TTL;
-pub use labels::NAMES_LABEL;
-pub use labels::TARGET_LABEL;
-pub use labels::TTL_LABEL;
 #[cfg(any(test, fuzzing))]
 pub use labels::fuzz::check as fuzz_labels;
+pub use labels::{MAX_TTL, NAMES_LABEL, TARGET_LABEL, TTL_LABEL};
 pub use metrics::DockerMetrics;
 pub use model::WorkloadKind;
 pub use pattern::DerivedNames;
 pub use sink::InitialSyncState;
-pub use task::DockerHandle;
-pub use task::DockerTask;
+pub use task::{DockerHandle, DockerTask};

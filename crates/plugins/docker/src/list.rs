@@ -7,18 +7,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-use serde::Deserialize;
-use serde::Deserializer as _;
-use serde::de::SeqAccess;
-use serde::de::Visitor;
+use serde::de::{SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer as _};
 
-use crate::model::HealthStatus;
-use crate::model::Labels;
-use crate::model::ObservedContainer;
-use crate::model::ProcessState;
-use crate::model::strip_leading_slash;
-use crate::network::ContainerNetworks;
-use crate::network::NetworkModeJson;
+use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState, strip_leading_slash};
+use crate::network::{ContainerNetworks, NetworkModeJson};
 use crate::pattern::project;
 
 /// An engine's container list as raw, validated JSON.

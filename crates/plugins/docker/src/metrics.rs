@@ -1,12 +1,6 @@
 //! Metrics of the Docker sources.
 
-use prometheus::Gauge;
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::IntGauge;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 /// The metric families of all Docker sources of a process.
 #[derive(Clone, Debug)]

@@ -4,28 +4,21 @@
 //! and one for each later cause that does not go away by itself.
 
 use std::error::Error as StdError;
-use std::fs;
-use std::io;
-use std::iter;
-use std::os::unix::fs::FileTypeExt as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::Path;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use std::{fs, io, iter};
 
-use nix::unistd::Gid;
-use nix::unistd::getegid;
-use nix::unistd::getgroups;
+use nix::unistd::{Gid, getegid, getgroups};
 use portolan_client::HttpError;
 use portolan_problems::ProblemReporter;
 use tokio_rustls::rustls;
 
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
-use crate::problems::DOCKER_AWAY;
-use crate::problems::OutageCause;
-use crate::problems::PLUGIN;
-use crate::problems::{self};
+use crate::problems::{
+    DOCKER_AWAY, OutageCause, PLUGIN, {self},
+};
 
 /// The time after which a socket that refuses connections is considered stale. An engine restart
 /// takes less.

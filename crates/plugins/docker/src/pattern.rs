@@ -8,13 +8,9 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 use portolan_table::LayerId;
-use portolan_text::NamePattern;
-use portolan_text::PatternSegment;
-use portolan_text::Placeholder;
-use portolan_text::words;
+use portolan_text::{NamePattern, PatternSegment, Placeholder, words};
 
-use crate::model::Labels;
-use crate::model::NamingInputs;
+use crate::model::{Labels, NamingInputs};
 
 /// The configuration of names that are derived from patterns.
 #[derive(Clone, Debug)]
@@ -399,18 +395,10 @@ mod tests {
         }
     }
 
-    use PatternSegment::Text;
-    use PatternSegment::Value;
-    use Placeholder::Alias;
-    use Placeholder::Container;
-    use Placeholder::Hostname;
-    use Placeholder::Image;
-    use Placeholder::Label;
-    use Placeholder::Name;
-    use Placeholder::Node;
-    use Placeholder::Number;
-    use Placeholder::Project;
-    use Placeholder::Service;
+    use PatternSegment::{Text, Value};
+    use Placeholder::{
+        Alias, Container, Hostname, Image, Label, Name, Node, Number, Project, Service,
+    };
 
     fn dot() -> PatternSegment {
         Text(".".to_owned())

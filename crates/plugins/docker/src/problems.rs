@@ -6,19 +6,15 @@ use std::net::IpAddr;
 
 use portolan_health::HealthProbe;
 use portolan_namespace::SensitiveNameKind;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 use portolan_proto::Name;
 
 pub(crate) use self::cause::OutageCause;
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::escape::escape_for_log;
-use crate::flagged::FlaggedName;
-use crate::flagged::ScreeningVerdict;
-use crate::inventory::AddressProblem;
-use crate::inventory::InventoryProblem;
-use crate::inventory::LabelDiagnostics;
+use crate::flagged::{FlaggedName, ScreeningVerdict};
+use crate::inventory::{AddressProblem, InventoryProblem, LabelDiagnostics};
 use crate::labels::MisspelledTarget;
 use crate::model;
 use crate::probe_policy::ProbeRefusal;

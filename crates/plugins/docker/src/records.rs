@@ -2,17 +2,11 @@
 
 use std::net::IpAddr;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::DesiredRecord;
-use portolan_table::Precedence;
-use portolan_table::RecordRow;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{DesiredRecord, Precedence, RecordRow};
 
 use crate::config::DockerConfig;
-use crate::labels::LabelCheck;
-use crate::labels::LabelRequest;
-use crate::labels::LabelTarget;
-use crate::labels::PublishRequest;
+use crate::labels::{LabelCheck, LabelRequest, LabelTarget, PublishRequest};
 use crate::names::PackedNames;
 
 /// The names that a container requests and their target, in compact form.

@@ -9,11 +9,10 @@ use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
 use crate::config::DockerConfig;
-use crate::flagged::FlaggedName;
-use crate::flagged::ScreeningVerdict;
-use crate::labels::LabelRequest;
-use crate::labels::LabelTarget;
-use crate::labels::{self};
+use crate::flagged::{FlaggedName, ScreeningVerdict};
+use crate::labels::{
+    LabelRequest, LabelTarget, {self},
+};
 use crate::model::NamingInputs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,10 +112,7 @@ mod tests {
 
     use super::*;
     use crate::EngineEndpoint;
-    use crate::model::HealthStatus;
-    use crate::model::Labels;
-    use crate::model::ObservedContainer;
-    use crate::model::ProcessState;
+    use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState};
 
     const NAMES: &str = "*.org localhost a.localhost wpad.lan *.lan";
 

@@ -15,31 +15,24 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures_util::Stream;
-use futures_util::StreamExt as _;
+use futures_util::{Stream, StreamExt as _};
 use tokio::time::timeout;
 
-use self::inspections::CompletedInspection;
-use self::inspections::InspectionQueue;
-use self::lists::ListScheduler;
-use self::lists::RELIST_DELAY;
+use self::inspections::{CompletedInspection, InspectionQueue};
+use self::lists::{ListScheduler, RELIST_DELAY};
 use self::service_lists::ServiceListScheduler;
 use crate::client::EngineClient;
-use crate::clock::now;
-use crate::clock::sleep_until;
-use crate::clock::unix_time;
+use crate::clock::{now, sleep_until, unix_time};
 use crate::endpoint::EngineEndpoint;
 use crate::error::EngineError;
 use crate::inventory::InventoryActions;
 use crate::list::ContainerList;
 use crate::model::ContainerEvent;
-use crate::problems::INSPECTION_FAILS;
-use crate::problems::PLUGIN;
-use crate::problems::{self};
+use crate::problems::{
+    INSPECTION_FAILS, PLUGIN, {self},
+};
 use crate::socket_watch::SocketWatch;
-use crate::watcher::EngineWatcher;
-use crate::watcher::SessionEnd;
-use crate::watcher::host_ips_changed;
+use crate::watcher::{EngineWatcher, SessionEnd, host_ips_changed};
 
 /// The time after which an unresponsive engine is reported. The wait continues, because a starting
 /// engine accepts connections before it responds.

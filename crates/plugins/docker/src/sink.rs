@@ -3,22 +3,15 @@
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::ChangeBatch;
-use portolan_table::DesiredRecord;
-use portolan_table::DesiredState;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use portolan_table::{ChangeBatch, DesiredRecord, DesiredState, RecordSource, SourceChange};
+use tokio::sync::{mpsc, watch};
 
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
 use crate::fault_report::FaultReport;
-use crate::inventory::ContainerInventory;
-use crate::inventory::ServingNotice;
+use crate::inventory::{ContainerInventory, ServingNotice};
 use crate::metrics::DockerMetrics;
-use crate::model::EventAction;
-use crate::model::WorkloadKind;
+use crate::model::{EventAction, WorkloadKind};
 use crate::names::PackedNames;
 
 /// Maximum number of names in a log line.

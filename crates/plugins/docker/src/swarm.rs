@@ -3,15 +3,11 @@
 //! The environment variables of services are never read, because they hold passwords.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::Deserialize;
 
-use crate::model::HealthStatus;
-use crate::model::Labels;
-use crate::model::ObservedContainer;
-use crate::model::ProcessState;
+use crate::model::{HealthStatus, Labels, ObservedContainer, ProcessState};
 use crate::network::ContainerNetworks;
 use crate::pattern::project;
 

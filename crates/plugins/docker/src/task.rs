@@ -3,16 +3,14 @@
 use std::sync::Arc;
 
 use portolan_table::ChangeBatch;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::config::DockerConfig;
 use crate::explain::DockerExplainer;
 use crate::metrics::DockerMetrics;
-use crate::sink::InitialSyncState;
-use crate::sink::OutputSink;
+use crate::sink::{InitialSyncState, OutputSink};
 use crate::watcher::EngineWatcher;
 
 /// The task that follows one engine.

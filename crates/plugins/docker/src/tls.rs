@@ -3,8 +3,7 @@
 
 use std::path::Path;
 
-use portolan_client::CertificateError;
-use portolan_client::IdentityPaths;
+use portolan_client::{CertificateError, IdentityPaths};
 use tokio_rustls::rustls::ClientConfig;
 
 /// Builds a TLS configuration from the certificates in `directory`.
@@ -27,8 +26,7 @@ pub(crate) fn client_config(directory: &Path) -> Result<ClientConfig, Certificat
 mod tests {
     use std::fs;
 
-    use portolan_testkit::tls::CertificateValidity;
-    use portolan_testkit::tls::TestAuthority;
+    use portolan_testkit::tls::{CertificateValidity, TestAuthority};
 
     use super::*;
 

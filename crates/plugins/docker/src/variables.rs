@@ -4,12 +4,9 @@
 
 use std::fmt;
 
-use saphyr_parser::Event;
-use saphyr_parser::Parser;
-use serde::Deserialize;
-use serde::Deserializer;
-use serde::de::SeqAccess;
-use serde::de::Visitor;
+use saphyr_parser::{Event, Parser};
+use serde::de::{SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 
 /// The nginx-proxy environment variables of a container.
 #[derive(Clone, Default, PartialEq, Eq)]

@@ -9,8 +9,7 @@ use std::future::Future;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
@@ -21,18 +20,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::checks::ContainerChecks;
-use crate::clock::now;
-use crate::clock::sleep_until;
+use crate::clock::{now, sleep_until};
 use crate::config::DockerConfig;
 use crate::error::EngineError;
 use crate::explain::ExplainReceiver;
-use crate::inventory::ContainerInventory;
-use crate::inventory::InventoryActions;
+use crate::inventory::{ContainerInventory, InventoryActions};
 use crate::outage::OutageReporter;
-use crate::problems::INSPECTION_FAILS;
-use crate::problems::SWARM_FAILS;
-use crate::sink::OutputSink;
-use crate::sink::TableClosed;
+use crate::problems::{INSPECTION_FAILS, SWARM_FAILS};
+use crate::sink::{OutputSink, TableClosed};
 use crate::socket_watch::SocketWatch;
 
 const MIN_RECONNECT_DELAY: Duration = Duration::from_secs(1);

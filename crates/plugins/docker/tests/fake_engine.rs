@@ -2,36 +2,20 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may fail in its helpers too")]
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::Once;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
-use portolan_docker::DerivedNames;
-use portolan_docker::DockerConfig;
-use portolan_docker::DockerHandle;
-use portolan_docker::DockerMetrics;
-use portolan_docker::DockerTask;
-use portolan_docker::EngineEndpoint;
-use portolan_docker::InitialSyncState;
-use portolan_table::ChangeBatch;
-use portolan_table::LayerId;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_testkit::docker::EngineControl;
-use portolan_testkit::docker::EngineRequest;
-use portolan_testkit::docker::FakeContainer;
-use portolan_testkit::docker::FakeDocker;
-use portolan_text::NamePattern;
-use portolan_text::PatternSegment;
-use portolan_text::Placeholder;
+use portolan_docker::{
+    DerivedNames, DockerConfig, DockerHandle, DockerMetrics, DockerTask, EngineEndpoint,
+    InitialSyncState,
+};
+use portolan_table::{ChangeBatch, LayerId, RecordRow, RecordSource};
+use portolan_testkit::docker::{EngineControl, EngineRequest, FakeContainer, FakeDocker};
+use portolan_text::{NamePattern, PatternSegment, Placeholder};
 use prometheus::Registry;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

@@ -4,9 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_table::ChangeBatch;
-use portolan_table::LayerId;
-use portolan_table::RecordSource;
+use portolan_table::{ChangeBatch, LayerId, RecordSource};
 use prometheus::Registry;
 use tempfile::TempDir;
 use tokio::sync::mpsc;

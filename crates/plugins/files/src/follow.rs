@@ -7,8 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,23 +18,14 @@ use tokio_util::task::TaskTracker;
 
 use crate::blocking::blocking;
 use crate::mounts::is_stale_mount;
-use crate::paths;
 use crate::paths::PathListing;
-use crate::problems;
-use crate::read::FileReadError;
-use crate::read::FileVersion;
-use crate::read::ReadRequest;
-use crate::read::ReadResult;
-use crate::read::read;
-use crate::state::FileTracker;
-use crate::state::PathError;
-use crate::state::PathErrorKind;
-use crate::state::ReadOutcome;
+use crate::read::{FileReadError, FileVersion, ReadRequest, ReadResult, read};
+use crate::state::{FileTracker, PathError, PathErrorKind, ReadOutcome};
 use crate::stopped::FileTaskError;
 use crate::target::MonitorConfig;
-use crate::watch::PathWatcher;
-use crate::watch::WriterProbe;
+use crate::watch::{PathWatcher, WriterProbe};
 use crate::watch_paths::WatchPaths;
+use crate::{paths, problems};
 
 /// A monitor that detects and reads the changed files of one directive.
 #[derive(Debug)]

@@ -8,11 +8,9 @@ mod report;
 mod task;
 
 pub use directive::Hosts;
-pub use lines::HostsLineMatch;
-pub use lines::lines_with;
+pub use lines::{HostsLineMatch, lines_with};
 pub use metrics::HostsMetrics;
-pub use parse::MAX_NAMES_PER_LINE;
-pub use parse::MAX_NAMES_PER_POINTER;
+pub use parse::{MAX_NAMES_PER_LINE, MAX_NAMES_PER_POINTER};
 pub use task::HostsTask;
 #[cfg(test)]
 pub(crate) use task::target;

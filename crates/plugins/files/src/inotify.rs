@@ -7,34 +7,22 @@ mod table;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::fs;
-use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::AsFd as _;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::thread;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
+use std::{fs, io, thread};
 
-use nix::poll::PollFd;
-use nix::poll::PollFlags;
-use nix::poll::PollTimeout;
-use nix::poll::poll;
-use rustix::fs::inotify::CreateFlags;
-use rustix::fs::inotify::Reader;
-use rustix::fs::inotify::WatchFlags;
-use rustix::fs::inotify::{self};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use rustix::fs::inotify::{
+    CreateFlags, Reader, WatchFlags, {self},
+};
 use rustix::io::Errno;
 use tokio::sync::Notify;
 
-use self::table::SubscriberTable;
-use self::table::WatchKey;
+use self::table::{SubscriberTable, WatchKey};
 use crate::watch_paths::WatchPaths;
 
 /// The events that indicate a change. Reading a file causes none of them.

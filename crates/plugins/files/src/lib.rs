@@ -39,11 +39,8 @@ mod watch_paths;
 mod write_watch;
 pub mod zones;
 
-pub use hosts::Hosts;
-pub use hosts::HostsMetrics;
-pub use hosts::HostsTask;
+pub use hosts::{Hosts, HostsMetrics, HostsTask};
 pub use mounts::is_stale_mount;
-pub use problems::STALE_MOUNT;
-pub use problems::stale_mount;
+pub use problems::{STALE_MOUNT, stale_mount};
 pub use sink::FileTaskHandle;
 pub use write_watch::WriteWatch;

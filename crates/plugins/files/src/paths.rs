@@ -5,16 +5,13 @@
 //! This module only calls `stat` and reads directories.
 
 use std::ffi::OsStr;
-use std::fs;
 use std::fs::Metadata;
-use std::io;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Component;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
+use std::{fs, io};
 
 /// The result of listing the files that a configured path refers to.
 #[derive(Debug)]

@@ -6,17 +6,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::MAX_PER_KIND;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use tokio::sync::watch;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::paths::is_pattern;
-use crate::state::PathError;
-use crate::state::PathErrorKind;
+use crate::state::{PathError, PathErrorKind};
 use crate::stopped::FileTaskError;
 use crate::target::MonitorConfig;
 use crate::watch::WatchError;

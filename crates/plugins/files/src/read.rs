@@ -1,11 +1,9 @@
 //! Reads one file within a size limit, and detects whether it is unchanged or still being written.
 
-use std::hash::DefaultHasher;
-use std::hash::Hasher as _;
+use std::hash::{DefaultHasher, Hasher as _};
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::paths::FileStamp;
 

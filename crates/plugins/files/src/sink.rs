@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_table::ChangeBatch;
-use portolan_table::SourceChange;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use portolan_table::{ChangeBatch, SourceChange};
+use tokio::sync::{mpsc, watch};
 
 use crate::stopped::FileTaskError;
 

@@ -25,18 +25,14 @@
 //! - A file that became empty may be between truncation and rewriting.
 //! - A file that ends within a line, or is open for writing, may be half written.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::paths::FileStamp;
-use crate::paths::PathListing;
-use crate::read::FileVersion;
-use crate::read::ReadRequest;
+use crate::paths::{FileStamp, PathListing};
+use crate::read::{FileVersion, ReadRequest};
 
 /// The tracked state of all files of one directive.
 #[derive(Debug)]

@@ -8,22 +8,14 @@
 //! component, and the watches cover each directory that contains a link on the way, the last
 //! directory that exists, and the file itself.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
-use std::ffi::OsStr;
-use std::ffi::OsString;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Component;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Component, Path, PathBuf};
 
-use crate::paths::PathListing;
-use crate::paths::is_pattern;
-use crate::paths::matches;
-use crate::paths::pattern_base;
+use crate::paths::{PathListing, is_pattern, matches, pattern_base};
 
 /// The files and directories to watch. Each has its device and inode, because a replacement at the
 /// same path needs a new watch.

@@ -11,11 +11,8 @@ mod report;
 mod task;
 mod version;
 
-pub use config::ZoneFileConfig;
-pub use config::ZoneForFileName;
-pub use config::ZoneNaming;
-pub use examine::ZoneFileFinding;
-pub use examine::examine;
+pub use config::{ZoneFileConfig, ZoneForFileName, ZoneNaming};
+pub use examine::{ZoneFileFinding, examine};
 pub use task::ZoneFileTask;
 
 /// The maximum number of zone files read from one directory. The first ones by name are used.

@@ -1,20 +1,17 @@
 //! Locates the API server and loads the credentials for it.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hyper::header::HeaderValue;
-use portolan_client::CertificateError;
-use portolan_client::HostPort;
-use portolan_client::IdentityPaths;
-use portolan_client::ServerEndpoint;
-use portolan_client::client_config_with;
-use portolan_client::parse_authorities;
-use portolan_client::system_authorities;
+use portolan_client::{
+    CertificateError, HostPort, IdentityPaths, ServerEndpoint, client_config_with,
+    parse_authorities, system_authorities,
+};
 
-use crate::kubeconfig::KubeconfigContext;
-use crate::kubeconfig::{self};
+use crate::kubeconfig::{
+    KubeconfigContext, {self},
+};
 
 /// The source of an API server's address and credentials. Its files are read again for each
 /// request, because tokens and certificates are rotated; the context name stays fixed.

@@ -5,14 +5,8 @@ use std::time::Duration;
 
 use hyper::Request;
 use hyper::body::Incoming;
-use hyper::header::ACCEPT;
-use hyper::header::AUTHORIZATION;
-use hyper::header::RETRY_AFTER;
-use hyper::header::USER_AGENT;
-use portolan_client::BodyLines;
-use portolan_client::HttpClient;
-use portolan_client::HttpError;
-use portolan_client::read_body;
+use hyper::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER, USER_AGENT};
+use portolan_client::{BodyLines, HttpClient, HttpError, read_body};
 use portolan_text::percent_encoded;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -21,8 +15,7 @@ use tokio_util::task::TaskTracker;
 use crate::access::ClusterAccess;
 use crate::json;
 use crate::kind::ResourceKind;
-use crate::object::KubeObject;
-use crate::object::ObjectSet;
+use crate::object::{KubeObject, ObjectSet};
 use crate::retry::ApiRequestError;
 
 /// An HTTP client for list and watch requests to one Kubernetes API server.

@@ -1,9 +1,6 @@
 //! Shares watchers between directives, and thereby across reloads.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::Weak;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -15,9 +12,7 @@ use crate::api::ApiServerClient;
 use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
 use crate::metrics::KubernetesMetrics;
-use crate::watcher::KindWatcher;
-use crate::watcher::WatchSnapshot;
-use crate::watcher::WatcherContext;
+use crate::watcher::{KindWatcher, WatchSnapshot, WatcherContext};
 
 /// The registry of a process's Kubernetes clients, through which directives share them.
 pub struct KubernetesClients {

@@ -5,21 +5,16 @@ use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::suggestion::suggestion;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::read_ttl;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 use portolan_target::AddressTarget;
-use portolan_text::LabelSelector;
-use portolan_text::SelectorError;
+use portolan_text::{LabelSelector, SelectorError};
 
 use crate::kind::ResourceKind;
 

@@ -2,23 +2,17 @@
 //! are skipped.
 
 use std::fmt;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use portolan_proto::Name;
-use portolan_proto::Qname;
+use portolan_proto::{Name, Qname};
 use portolan_table::RecordSource;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::directive::K8sGateway;
-use crate::inventory::InventoryEntry;
-use crate::inventory::ObjectInventory;
+use crate::inventory::{InventoryEntry, ObjectInventory};
 use crate::kind::ResourceKind;
 use crate::outcome::ObjectOmission;
 use crate::records::ZoneRecords;

@@ -9,8 +9,7 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use portolan_table::DesiredRecord;
 use portolan_target::PublicAddresses;
 use tokio::time::Instant;
@@ -21,8 +20,9 @@ use crate::kind::ResourceKind;
 use crate::object::ObjectSet;
 use crate::outcome::OmissionReason;
 use crate::reader;
-use crate::records::ZoneRecords;
-use crate::records::{self};
+use crate::records::{
+    ZoneRecords, {self},
+};
 
 /// The objects of one directive, with the names that each produces.
 pub(crate) struct ObjectInventory {

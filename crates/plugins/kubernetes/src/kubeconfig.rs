@@ -1,12 +1,10 @@
 //! Reads one context from a kubeconfig in YAML or JSON.
 
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portolan_yaml::NodeId;
-use portolan_yaml::YamlDocument;
+use portolan_yaml::{NodeId, YamlDocument};
 
 /// The server address and credentials of one kubeconfig context.
 #[derive(Default)]

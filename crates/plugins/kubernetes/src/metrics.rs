@@ -1,14 +1,10 @@
 //! Prometheus metrics of all Kubernetes sources. The values of sources for the same cluster are
 //! summed.
 
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
 
-use prometheus::IntCounterVec;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use crate::inventory::KindStats;
 use crate::kind::ResourceKind;

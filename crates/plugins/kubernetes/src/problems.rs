@@ -1,12 +1,10 @@
 //! The problems of Kubernetes sources.
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 
 use crate::directive::PLUGIN;
 use crate::kind::ResourceKind as Resource;
-use crate::object::MAX_OBJECTS;
-use crate::object::ObjectKey;
+use crate::object::{MAX_OBJECTS, ObjectKey};
 use crate::outcome::ObjectOmission;
 
 pub(crate) const UNREACHABLE: ProblemKind = ProblemKind::critical("kubernetes_away");

@@ -11,22 +11,14 @@ mod targets;
 
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_table::DesiredRecord;
-use portolan_table::MAX_VALUES;
-use portolan_table::Precedence;
+use portolan_proto::{Name, Rtype};
+use portolan_table::{DesiredRecord, MAX_VALUES, Precedence};
 use portolan_target::PublicAddresses;
 
 use self::targets::ResolvedTargets;
 use crate::directive::K8sGateway;
-use crate::object::KeyValuePairs;
-use crate::object::KubeObject;
-use crate::object::ObjectSet;
-use crate::object::ObjectSpec;
-use crate::outcome::ObjectOmission;
-use crate::outcome::ObjectRecords;
-use crate::outcome::OmissionReason;
+use crate::object::{KeyValuePairs, KubeObject, ObjectSet, ObjectSpec};
+use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
 
 /// The state for deriving the names and records of one Kubernetes object.
 struct ObjectReader<'a> {

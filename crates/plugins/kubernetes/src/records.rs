@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 
 /// The TXT, MX, SRV and NS RRsets of a Kubernetes source, by owner name.
 pub type ZoneRecords = BTreeMap<Name, Vec<Rrset>>;

@@ -3,8 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use portolan_client::Backoff;
-use portolan_client::HttpError;
+use portolan_client::{Backoff, HttpError};
 
 /// The reason why a list or watch request to the Kubernetes API failed.
 #[derive(Debug, thiserror::Error)]

@@ -4,20 +4,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Ede;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_server::DnsRequest;
-use portolan_server::Stage;
-use portolan_server::StageResult;
-use portolan_server::StartupProgress;
-use portolan_table::LayerId;
-use portolan_table::LayerLookup;
-use portolan_table::RecordTable;
+use portolan_proto::{DecodedReply, Ede, Name, Qname, Rcode, Rtype, Section};
+use portolan_server::{DnsRequest, Stage, StageResult, StartupProgress};
+use portolan_table::{LayerId, LayerLookup, RecordTable};
 
 use crate::directive::PLUGIN;
 use crate::handle::KubernetesHandle;

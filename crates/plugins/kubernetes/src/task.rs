@@ -3,31 +3,21 @@
 
 mod report;
 
-use std::sync::Arc;
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use portolan_table::ChangeBatch;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
-use portolan_table::SourceChange;
+use portolan_table::{ChangeBatch, DesiredState, LayerId, SourceChange};
 use portolan_target::PublicAddresses;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::client::KubernetesClient;
-use crate::client::WatchHandle;
-use crate::directive::K8sGateway;
-use crate::directive::PLUGIN;
-use crate::handle::KubernetesHandle;
-use crate::handle::KubernetesSourceError;
+use crate::client::{KubernetesClient, WatchHandle};
+use crate::directive::{K8sGateway, PLUGIN};
+use crate::handle::{KubernetesHandle, KubernetesSourceError};
 use crate::inventory::KindStats;
 use crate::kind::ResourceKind;
 use crate::object::ObjectSet;

@@ -8,25 +8,15 @@ use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
-use tracing::info;
-use tracing::warn;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{info, warn};
 
-pub(crate) use self::state::WatcherContext;
-pub(crate) use self::state::WatcherState;
+pub(crate) use self::state::{WatcherContext, WatcherState};
 use crate::directive::PLUGIN;
-use crate::json;
 use crate::kind::ResourceKind;
-use crate::object::KubeObject;
-use crate::object::MAX_OBJECTS;
-use crate::object::ObjectSet;
-use crate::problems;
-use crate::retry::ApiRequestError;
-use crate::retry::MIN_WATCH_DURATION;
-use crate::retry::WatchRetryPolicy;
+use crate::object::{KubeObject, MAX_OBJECTS, ObjectSet};
+use crate::retry::{ApiRequestError, MIN_WATCH_DURATION, WatchRetryPolicy};
+use crate::{json, problems};
 
 /// The current objects and connection state of one watcher.
 #[derive(Default)]

@@ -3,14 +3,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use portolan_target::AllDownPolicy;
-use portolan_target::PoolDefinition;
-use portolan_target::PublicAddresses;
-use portolan_target::SHORT_TTL;
+use portolan_target::{AllDownPolicy, PoolDefinition, PublicAddresses, SHORT_TTL};
 use tokio::time::Instant;
 
-use crate::status::TargetState;
-use crate::status::TargetStatus;
+use crate::status::{TargetState, TargetStatus};
 
 /// The addresses and TTL that a pool currently serves.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,8 +100,7 @@ fn first_tier(
 
 #[cfg(test)]
 mod tests {
-    use portolan_target::AddressTarget;
-    use portolan_target::VoteTally;
+    use portolan_target::{AddressTarget, VoteTally};
 
     use super::*;
 

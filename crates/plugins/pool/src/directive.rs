@@ -6,25 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
-use portolan_corefile::values::read_number;
-use portolan_corefile::values::read_ttl;
+use portolan_corefile::token::{RawDirective, Token};
+use portolan_corefile::values::{read_number, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
-use portolan_target::AddressSource;
-use portolan_target::AddressTarget;
-use portolan_target::AllDownPolicy;
-use portolan_target::HealthCheck;
-use portolan_target::MAX_POOL_TARGETS;
-use portolan_target::PoolDefinition;
-use portolan_target::PoolTarget;
+use portolan_target::{
+    AddressSource, AddressTarget, AllDownPolicy, HealthCheck, MAX_POOL_TARGETS, PoolDefinition,
+    PoolTarget,
+};
 
 /// The syntax of the directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("pool NAME...")

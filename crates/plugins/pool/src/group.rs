@@ -1,9 +1,6 @@
 //! The pools of one server block.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portolan_target::PoolDefinition;
 use tokio::sync::watch;

@@ -7,14 +7,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_target::MAX_HOST_ADDRESSES;
-use portolan_target::PoolDefinition;
+use portolan_target::{MAX_HOST_ADDRESSES, PoolDefinition};
 use tokio::net::lookup_host;
-use tokio::sync::Semaphore;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::status::HostStatus;
 
@@ -135,8 +132,7 @@ fn update(host: &mut HostStatus, result: Result<Vec<IpAddr>, String>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::AtomicU8;
-    use std::sync::atomic::Ordering;
+    use std::sync::atomic::{AtomicU8, Ordering};
 
     use tokio::time::Instant;
 

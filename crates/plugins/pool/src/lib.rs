@@ -25,11 +25,7 @@ mod selector;
 mod status;
 
 pub use group::PoolGroup;
-pub use pools::PoolRegistry;
-pub use pools::PoolSink;
+pub use pools::{PoolRegistry, PoolSink};
 pub use resolved::SharedPool;
 pub use selector::response_filter;
-pub use status::HostStatus;
-pub use status::PoolStatus;
-pub use status::TargetState;
-pub use status::TargetStatus;
+pub use status::{HostStatus, PoolStatus, TargetState, TargetStatus};

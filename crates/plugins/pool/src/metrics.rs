@@ -1,12 +1,9 @@
 //! Prometheus metrics of pools. They are computed on each scrape, so that thousands of pools keep
 //! no series in memory and no series outlives its pool.
 
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
-use prometheus::core::Collector;
-use prometheus::core::Desc;
+use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
+use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::pools::PoolRegistry;
 use crate::status::TargetState;

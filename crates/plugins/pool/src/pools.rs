@@ -2,36 +2,21 @@
 //! date.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use portolan_health::HealthProber;
 use portolan_problems::ProblemReporter;
-use portolan_table::ChangeBatch;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
-use portolan_target::HealthBallot;
-use portolan_target::PeerVotes;
-use portolan_target::PoolDefinition;
-use portolan_target::PublicAddresses;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tokio::time::timeout;
+use portolan_table::{ChangeBatch, DesiredState, LayerId, RecordSource, SourceChange};
+use portolan_target::{HealthBallot, PeerVotes, PoolDefinition, PublicAddresses};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::group::PoolGroup;
-use crate::hosts::HostLookups;
-use crate::hosts::MAX_LOOKUPS;
-use crate::hosts::spawn_lookups;
+use crate::hosts::{HostLookups, MAX_LOOKUPS, spawn_lookups};
 use crate::problems;
 use crate::running::ActivePool;
-use crate::status::HostStatus;
-use crate::status::PoolStatus;
+use crate::status::{HostStatus, PoolStatus};
 
 /// The state that all pools of the process share: probes, cluster votes and the served groups.
 /// Clones share the same state.

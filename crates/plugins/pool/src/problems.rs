@@ -3,14 +3,10 @@
 use std::fmt::Display;
 use std::net::IpAddr;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_target::MAX_HOST_ADDRESSES;
-use portolan_target::MAX_POOL_TARGETS;
+use portolan_problems::{Problem, ProblemKind};
+use portolan_target::{MAX_HOST_ADDRESSES, MAX_POOL_TARGETS};
 
-use crate::status::HostStatus;
-use crate::status::PoolStatus;
-use crate::status::TargetState;
+use crate::status::{HostStatus, PoolStatus, TargetState};
 
 pub(crate) const ALL_DOWN: ProblemKind = ProblemKind::critical("all_down");
 pub(crate) const TARGET_DOWN: ProblemKind = ProblemKind::warning("target_down");

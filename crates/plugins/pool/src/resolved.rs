@@ -4,11 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_target::AddressSource;
-use portolan_target::AddressTarget;
-use portolan_target::MAX_POOL_TARGETS;
-use portolan_target::PoolDefinition;
-use portolan_target::PoolTarget;
+use portolan_target::{AddressSource, AddressTarget, MAX_POOL_TARGETS, PoolDefinition, PoolTarget};
 
 use crate::status::HostStatus;
 

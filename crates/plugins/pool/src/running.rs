@@ -4,31 +4,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_health::HealthProbe;
-use portolan_health::HealthProber;
+use portolan_health::{HealthProbe, HealthProber};
 use portolan_problems::ProblemReporter;
-use portolan_table::DesiredRecord;
-use portolan_table::Precedence;
-use portolan_table::RecordRow;
-use portolan_target::AddressSource;
-use portolan_target::AddressTarget;
-use portolan_target::PeerVotes;
-use portolan_target::PoolDefinition;
-use portolan_target::PoolTarget;
-use portolan_target::PublicAddresses;
-use portolan_target::VoteTally;
+use portolan_table::{DesiredRecord, Precedence, RecordRow};
+use portolan_target::{
+    AddressSource, AddressTarget, PeerVotes, PoolDefinition, PoolTarget, PublicAddresses, VoteTally,
+};
 use tokio::time::Instant;
 
 use crate::answer::PoolAnswer;
 use crate::hosts::HostLookups;
 use crate::problems;
-use crate::resolved::ResolvedPool;
-use crate::resolved::SharedPool;
-use crate::resolved::resolve;
-use crate::status::HostStatus;
-use crate::status::PoolStatus;
-use crate::status::TargetState;
-use crate::status::TargetStatus;
+use crate::resolved::{ResolvedPool, SharedPool, resolve};
+use crate::status::{HostStatus, PoolStatus, TargetState, TargetStatus};
 
 /// The runtime state of one pool: its probed targets and its current answer.
 pub(crate) struct ActivePool {

@@ -8,19 +8,11 @@ use std::sync::Arc;
 
 use arc_swap::Guard;
 use portolan_corefile::position::Located;
-use portolan_proto::DecodedReply;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rdata;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_proto::address_from_rdata;
-use portolan_server::DnsRequest;
-use portolan_server::ResponseFilter;
-use portolan_target::PoolDefinition;
-use portolan_target::SHORT_TTL;
+use portolan_proto::{
+    DecodedReply, Message, Name, Rcode, Rdata, ReplyRecord, Rtype, Section, address_from_rdata,
+};
+use portolan_server::{DnsRequest, ResponseFilter};
+use portolan_target::{PoolDefinition, SHORT_TTL};
 use portolan_zone::ZoneAnswer;
 
 use crate::resolved::SharedPool;

@@ -7,23 +7,16 @@ use std::task::Poll;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredRecord;
-use portolan_table::DesiredState;
-use portolan_table::FeedSubscription;
-use portolan_table::Precedence;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource as Origin;
-use portolan_table::SourceFeed;
-use tokio::sync::Notify;
-use tokio::sync::watch;
+use portolan_proto::{Name, Rtype};
+use portolan_table::{
+    DesiredBySource, DesiredRecord, DesiredState, FeedSubscription, Precedence, RecordRow,
+    RecordSource as Origin, SourceFeed,
+};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::report::problems::SOURCE_GRACE;
-use crate::report::problems::names_not_gathered;
+use crate::report::problems::{SOURCE_GRACE, names_not_gathered};
 
 /// The task that merges the records of all of a block's sources into its desired state.
 pub struct DesiredCollector {

@@ -3,8 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{Name, Rcode};
 use portolan_zone::TransferError;
 
 /// An error that prevents reading or updating the zones at a DNS server or provider.

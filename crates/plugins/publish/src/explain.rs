@@ -1,7 +1,6 @@
 //! Describes whether a name is published to external DNS servers, and if not, why.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The state of a name at one publisher, as described in an explanation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

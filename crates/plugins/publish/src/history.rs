@@ -2,19 +2,13 @@
 //! undone.
 
 use std::collections::BTreeMap;
-use std::hash::DefaultHasher;
-use std::hash::Hash as _;
-use std::hash::Hasher as _;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
 use portolan_proto::Name;
 use tokio::time::Instant;
 
-use crate::plan::ChangeOp;
-use crate::plan::NameChange;
-use crate::plan::NameState;
-use crate::plan::SkipReason;
-use crate::plan::ZonePlan;
+use crate::plan::{ChangeOp, NameChange, NameState, SkipReason, ZonePlan};
 use crate::schedule::CycleTiming;
 
 /// The outcomes of recent changes per name, kept for about two hours.
@@ -217,8 +211,7 @@ mod tests {
     use super::*;
     use crate::model::ModelZone;
     use crate::plan::plan;
-    use crate::plan::tests::desired;
-    use crate::plan::tests::settings;
+    use crate::plan::tests::{desired, settings};
 
     /// Plans the changes for `app` when `wanted` is desired and we already own `existing`.
     fn planned(wanted: &str, existing: &str) -> ZonePlan {

@@ -5,17 +5,10 @@ mod status;
 mod takeover;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::OnceLock;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use portolan_proto::Name;
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
-use portolan_table::PublisherElection;
+use portolan_table::{DesiredBySource, DesiredState, LayerId, PublisherElection};
 use portolan_wan::WanMonitor;
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -24,15 +17,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::routes::routes;
-pub use self::status::NameReport;
-pub use self::status::ZoneReport;
+pub use self::status::{NameReport, ZoneReport};
 use crate::collect::DesiredCollector;
 use crate::metrics::PublishFamilies;
 use crate::provider::Provider;
-use crate::publisher::ChangeCallback;
-use crate::publisher::Publisher;
-use crate::publisher::RunResult;
-use crate::publisher::TakeoverHandle;
+use crate::publisher::{ChangeCallback, Publisher, RunResult, TakeoverHandle};
 use crate::report::PublishReports;
 use crate::rfc2136::Rfc2136Provider;
 use crate::settings::Publish;

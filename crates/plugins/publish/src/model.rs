@@ -1,21 +1,13 @@
 //! An in-memory zone for tests that applies dynamic updates by the rules of RFC 2136.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, Name, Rcode, ReplyRecord, Rtype, Section};
 use portolan_zone::Zone;
 
 use crate::ownership;
 use crate::plan::ZonePlan;
-use crate::rfc2136::update::DynamicUpdate;
-use crate::rfc2136::update::Prerequisite;
-use crate::rfc2136::update::UpdateOperation;
+use crate::rfc2136::update::{DynamicUpdate, Prerequisite, UpdateOperation};
 
 /// RRsets by name and type, each with its TTL and data.
 pub(crate) type RrsetMap = BTreeMap<(Name, Rtype), (u32, BTreeSet<Vec<u8>>)>;

@@ -10,10 +10,8 @@ mod encrypted;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 
-pub use encrypted::OwnershipKey;
-pub use encrypted::OwnershipKeyError;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+pub use encrypted::{OwnershipKey, OwnershipKeyError};
+use portolan_proto::{Name, Rtype};
 
 /// The record types that can be published.
 pub(crate) const PUBLISHED_TYPES: [Rtype; 4] = [Rtype::A, Rtype::AAAA, Rtype::CNAME, Rtype::PTR];

@@ -16,37 +16,24 @@ mod scope;
 mod takeover;
 mod zone_index;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-pub(crate) use goal::NO_ZONE_REASONS;
-pub(crate) use goal::OTHER_TYPE;
 pub use goal::SubstituteTarget;
 use goal::ZoneGoals;
-pub(crate) use goal::published_values;
+pub(crate) use goal::{NO_ZONE_REASONS, OTHER_TYPE, published_values};
 use name::NamePlanner;
-pub use networks::AddressFilter;
-pub use networks::AddressRange;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_table::DesiredRecord;
-use portolan_table::ProviderSpecific;
+pub use networks::{AddressFilter, AddressRange};
+use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
+use portolan_table::{DesiredRecord, ProviderSpecific};
 use portolan_zone::Zone;
-pub(crate) use reverse::add_pointers;
-pub(crate) use reverse::keep_pointers;
-pub(crate) use reverse::waiting_names;
-pub use scope::DomainFilter;
-pub use scope::NameScope;
+pub(crate) use reverse::{add_pointers, keep_pointers, waiting_names};
+pub use scope::{DomainFilter, NameScope};
 use zone_index::ZoneIndex;
 
 use crate::ownership;
-use crate::ownership::AdoptionRule;
-use crate::ownership::OwnershipKey;
-use crate::ownership::OwnershipNames;
+use crate::ownership::{AdoptionRule, OwnershipKey, OwnershipNames};
 
 /// Read access to the records of a zone as a provider listed them.
 pub trait ZoneContent {

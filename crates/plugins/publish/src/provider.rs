@@ -8,10 +8,7 @@ use portolan_table::DesiredBySource;
 
 use crate::error::PublishError;
 use crate::ownership;
-use crate::plan::NameChange;
-use crate::plan::PlanSettings;
-use crate::plan::ZoneContent;
-use crate::plan::ZonePlan;
+use crate::plan::{NameChange, PlanSettings, ZoneContent, ZonePlan};
 
 /// A DNS server or service whose zones a publisher can list and change.
 pub trait Provider: Send + 'static {

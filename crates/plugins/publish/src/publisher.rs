@@ -9,8 +9,7 @@ mod reporting;
 mod takeover;
 mod zones;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -18,9 +17,7 @@ use leader::Candidacy;
 pub use once::RunResult;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredRecord;
-use portolan_table::PeerPublishState;
+use portolan_table::{DesiredBySource, DesiredRecord, PeerPublishState};
 use public::PublicAddressTracker;
 pub use takeover::TakeoverHandle;
 use takeover::TakeoverQueue;
@@ -30,16 +27,10 @@ use tokio::time::Instant;
 use crate::error::PublishError;
 use crate::history::ChangeHistory;
 use crate::metrics::PublishFamilies;
-use crate::plan::NameChange;
-use crate::plan::SkipReason;
-use crate::plan::add_pointers;
-use crate::plan::waiting_names;
+use crate::plan::{NameChange, SkipReason, add_pointers, waiting_names};
 use crate::provider::Provider;
-use crate::report::PublishReports;
-use crate::report::ZoneStatus;
-use crate::report::problems;
-use crate::schedule::CycleSchedule;
-use crate::schedule::CycleTiming;
+use crate::report::{PublishReports, ZoneStatus, problems};
+use crate::schedule::{CycleSchedule, CycleTiming};
 use crate::settings::Publish;
 
 /// A task that keeps the zones of one provider in sync with the desired records.

@@ -19,18 +19,14 @@ use std::time::Duration;
 
 pub use packed::PackedZone;
 use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{Name, Rcode};
 use session::UpdateSession;
 use tokio::time::Instant;
 use update::DynamicUpdate;
 
 use crate::error::PublishError;
 use crate::plan::NameChange;
-use crate::provider::ApplyResult;
-use crate::provider::ChangeOutcome;
-use crate::provider::NameLookups;
-use crate::provider::Provider;
+use crate::provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
 use crate::report::problems;
 use crate::settings::Publish;
 

@@ -1,18 +1,14 @@
 //! Secrets of `publish`, which must never appear in errors or logs.
 
 use std::fmt;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
-use portolan_tsig::TsigAlgorithm;
-use portolan_tsig::TsigKey;
-use portolan_tsig::key_file;
+use portolan_tsig::{TsigAlgorithm, TsigKey, key_file};
 
 use crate::ownership::OwnershipKey;
 

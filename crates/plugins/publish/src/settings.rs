@@ -5,20 +5,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use portolan_client::HostPort;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use portolan_target::AddressTarget;
 
 use crate::ownership::OwnershipNames;
-use crate::plan::AddressFilter;
-use crate::plan::DeletionLimit;
-use crate::plan::NameScope;
-use crate::plan::OwnershipMode;
-use crate::plan::PlanSettings;
-use crate::plan::SyncPolicy;
+use crate::plan::{
+    AddressFilter, DeletionLimit, NameScope, OwnershipMode, PlanSettings, SyncPolicy,
+};
 use crate::schedule::CycleTiming;
-use crate::secret::ApiToken;
-use crate::secret::PublishKey;
+use crate::secret::{ApiToken, PublishKey};
 
 /// The default first label of an ownership record's name.
 pub(crate) const DEFAULT_TXT_LABEL: &str = "_portolan-%{record_type}";

@@ -8,15 +8,11 @@ use std::time::Duration;
 
 pub use environment::from_environment;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::pattern;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::read_ttl;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Rtype;
@@ -26,10 +22,7 @@ use crate::ownership::OwnershipNames;
 use crate::plan::AddressRange;
 use crate::schedule::CycleTiming;
 use crate::secret;
-use crate::settings::DEFAULT_TXT_LABEL;
-use crate::settings::DEFAULT_TXT_WILDCARD;
-use crate::settings::Publish;
-use crate::settings::PublishProvider;
+use crate::settings::{DEFAULT_TXT_LABEL, DEFAULT_TXT_WILDCARD, Publish, PublishProvider};
 
 /// The syntax of `publish`.
 pub const FORM: DirectiveForm =

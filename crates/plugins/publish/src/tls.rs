@@ -2,9 +2,7 @@
 
 use std::path::Path;
 
-use portolan_client::authorities;
-use portolan_client::client_config;
-use portolan_client::system_authorities;
+use portolan_client::{authorities, client_config, system_authorities};
 use tokio_rustls::rustls::ClientConfig;
 
 use crate::error::PublishError;

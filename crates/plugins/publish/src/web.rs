@@ -20,8 +20,7 @@ mod properties;
 mod step;
 mod webhook;
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use apply::ApplyProgress;
@@ -29,13 +28,9 @@ pub use client::ApiClient;
 pub use cloudflare::CloudflareApi;
 use dropped::UnlistedOwnership;
 pub use gandi::GandiApi;
-use listing::ListedRecord;
-use listing::ListedRecords;
-use listing::RrsetKey;
 pub use listing::ZoneListing;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
+use listing::{ListedRecord, ListedRecords, RrsetKey};
+use portolan_proto::{Name, Rdata, Rtype};
 use portolan_table::DesiredBySource;
 use properties::SourceProperties;
 use step::WriteStep;
@@ -45,16 +40,9 @@ pub use webhook::WebhookApi;
 
 use crate::error::PublishError;
 use crate::ownership;
-use crate::plan::NameChange;
-use crate::plan::OwnershipMode;
-use crate::plan::PlanSettings;
-use crate::plan::ZonePlan;
-use crate::provider::ApplyResult;
-use crate::provider::ChangeOutcome;
-use crate::provider::NameLookups;
-use crate::provider::Provider;
-use crate::settings::Publish;
-use crate::settings::PublishProvider;
+use crate::plan::{NameChange, OwnershipMode, PlanSettings, ZonePlan};
+use crate::provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
+use crate::settings::{Publish, PublishProvider};
 
 /// A provider that is managed through an HTTP API.
 pub struct HttpProvider {

@@ -1,13 +1,9 @@
 //! Validation of candidates for the public address.
 
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 
-use portolan_proto::is_global;
-use portolan_proto::is_shared;
-use portolan_target::InterfaceAddress;
-use portolan_target::PublicAddresses;
-use portolan_target::WanSettings;
+use portolan_proto::{is_global, is_shared};
+use portolan_target::{InterfaceAddress, PublicAddresses, WanSettings};
 
 /// Validates the address that a server observed. Returns the address to use, after IPv6
 /// adjustments, or the reason for rejecting it.

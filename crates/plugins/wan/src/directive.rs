@@ -1,24 +1,17 @@
 //! `wan-address`: configures the detection of the host's public address.
 
-use std::net::Ipv6Addr;
-use std::net::SocketAddrV6;
+use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::Duration;
 
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
-use portolan_corefile::values::read_address;
-use portolan_corefile::values::read_number;
+use portolan_corefile::values::{read_address, read_number};
 use portolan_corefile::words::ArgumentCursor;
-use portolan_target::WanProtocol;
-use portolan_target::WanServer;
-use portolan_target::WanSettings;
+use portolan_target::{WanProtocol, WanServer, WanSettings};
 
 /// The syntax of the directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("wan-address")

@@ -1,8 +1,7 @@
 //! Derivation of one family's public address from the results of lookup rounds.
 
 use std::net::IpAddr;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 

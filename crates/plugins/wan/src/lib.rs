@@ -16,8 +16,7 @@ mod round;
 mod stun;
 mod task;
 
-pub use family::WanFamilyState;
-pub use family::WanLookupResult;
+pub use family::{WanFamilyState, WanLookupResult};
 #[cfg(any(test, fuzzing))]
 pub use stun::fuzz::check as fuzz_stun;
 pub use task::WanMonitor;

@@ -2,14 +2,10 @@
 
 use std::time::UNIX_EPOCH;
 
-use prometheus::HistogramOpts;
-use prometheus::HistogramVec;
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
 use prometheus::core::Collector;
+use prometheus::{
+    HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
+};
 
 /// The Prometheus metrics for public address discovery and record updates.
 pub(crate) struct WanMetrics {

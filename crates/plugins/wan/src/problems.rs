@@ -1,11 +1,8 @@
 //! The problem that is reported when the public address cannot be found.
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 
-use crate::family::REFUSED;
-use crate::family::WanFamilyState;
-use crate::family::WanLookupResult;
+use crate::family::{REFUSED, WanFamilyState, WanLookupResult};
 
 pub(crate) const NO_PUBLIC_ADDRESS: ProblemKind = ProblemKind::warning("no_public_address");
 

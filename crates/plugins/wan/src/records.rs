@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::PublicAddresses;
-use portolan_target::PublicRecord;
-use portolan_target::RecordSyncState;
+use portolan_target::{PublicAddresses, PublicRecord, RecordSyncState};
 use tokio::time::Instant;
 
-use crate::metrics::WanMetrics;
-use crate::metrics::timestamp;
+use crate::metrics::{WanMetrics, timestamp};
 
 /// The sync state of all local and published records that point to the public address.
 #[derive(Default)]

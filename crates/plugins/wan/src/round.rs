@@ -1,28 +1,19 @@
 //! One round of public address lookups across all configured servers.
 
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use portolan_client::GetRequest;
-use portolan_client::HostPort;
-use portolan_client::TlsVerification;
+use portolan_client::{GetRequest, HostPort, TlsVerification};
 use portolan_proto::is_global;
-use portolan_target::InterfaceAddress;
-use portolan_target::WanProtocol;
-use portolan_target::WanServer;
-use portolan_target::WanSettings;
+use portolan_target::{InterfaceAddress, WanProtocol, WanServer, WanSettings};
 use serde_json::Value;
-use tokio::net::TcpStream;
-use tokio::net::lookup_host;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{Instant, timeout};
 
 use crate::accept::accept;
-use crate::family::REFUSED;
-use crate::family::WanLookupResult;
+use crate::family::{REFUSED, WanLookupResult};
 use crate::stun;
 
 /// Maximum size of an HTTP response body in bytes.

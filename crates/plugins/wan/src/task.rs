@@ -1,35 +1,22 @@
 //! The task that discovers the public address, and its shared state.
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::OnceLock;
-use std::sync::PoisonError;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, SystemTime};
 
 use portolan_client::Backoff;
 use portolan_problems::ProblemReporter;
-use portolan_target::InterfaceAddress;
-use portolan_target::PublicAddresses;
-use portolan_target::PublicRecord;
-use portolan_target::WanSettings;
+use portolan_target::{InterfaceAddress, PublicAddresses, PublicRecord, WanSettings};
 use prometheus::Registry;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use crate::family::WanFamilyState;
-use crate::family::WanLookupResult;
-use crate::metrics::WanMetrics;
-use crate::metrics::timestamp;
-use crate::problems;
+use crate::family::{WanFamilyState, WanLookupResult};
+use crate::metrics::{WanMetrics, timestamp};
 use crate::records::RecordSyncTracker;
-use crate::round;
+use crate::{problems, round};
 
 /// A handle to the process-wide discovery of the public address, which persists across reloads.
 /// Clones share their state.

@@ -1,11 +1,9 @@
 //! Discovery of the admin sockets of servers on this host. They are abstract Unix sockets, which
 //! belong to the network namespace (unix(7)).
 
-use std::fs;
-use std::io;
 use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::SocketAddr;
-use std::os::unix::net::UnixStream;
+use std::os::unix::net::{SocketAddr, UnixStream};
+use std::{fs, io};
 
 use portolan_telemetry::admin::SOCKET_PREFIX;
 

@@ -3,21 +3,13 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use portolan_config::LoadedConfig;
-use portolan_config::ValidatedConfig;
-use portolan_daemon::CheckFinding;
-use portolan_daemon::ConfigOrigin;
-use portolan_daemon::LoadError;
-use portolan_daemon::ServerOptions;
-use portolan_daemon::WOULD_NOT_START;
-use portolan_daemon::block_key;
-use portolan_daemon::check;
-use portolan_daemon::redact;
-use serde_json::Value;
-use serde_json::json;
+use portolan_config::{LoadedConfig, ValidatedConfig};
+use portolan_daemon::{
+    CheckFinding, ConfigOrigin, LoadError, ServerOptions, WOULD_NOT_START, block_key, check, redact,
+};
+use serde_json::{Value, json};
 
-use crate::terminal::print;
-use crate::terminal::print_error;
+use crate::terminal::{print, print_error};
 
 /// The arguments of `portolan check`.
 #[derive(Debug, clap::Args)]

@@ -2,8 +2,7 @@
 
 use std::process::ExitCode;
 
-use clap::CommandFactory as _;
-use clap::ValueEnum;
+use clap::{CommandFactory as _, ValueEnum};
 use clap_complete::generate;
 
 use super::Cli;

@@ -2,11 +2,9 @@
 
 use std::process::ExitCode;
 
-use portolan_daemon::ConfigOrigin;
-use portolan_daemon::ServerOptions;
+use portolan_daemon::{ConfigOrigin, ServerOptions};
 
-use crate::terminal::print_error;
-use crate::terminal::print_verbatim;
+use crate::terminal::{print_error, print_verbatim};
 
 /// The arguments of `portolan convert`.
 #[derive(Debug, clap::Args)]

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use clap::Subcommand;
-use portolan_authority::dnssec::KeyFiles;
-use portolan_authority::dnssec::now;
-use portolan_daemon::ConfigOrigin;
-use portolan_daemon::ServerOptions;
+use portolan_authority::dnssec::{KeyFiles, now};
+use portolan_daemon::{ConfigOrigin, ServerOptions};
 use portolan_proto::Name;
 use portolan_zone::dnssec::entry_keys;
 

@@ -2,15 +2,10 @@
 
 use std::net::IpAddr;
 
-use portolan_console::Explanation;
-use portolan_console::show_explanation;
+use portolan_console::{Explanation, show_explanation};
 use portolan_daemon::ServerOptions;
 
-use crate::api::ServerArgs;
-use crate::api::api_path;
-use crate::api::fetch;
-use crate::api::parse_response;
-use crate::api::show;
+use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;
 
 /// The arguments of `portolan explain`.

@@ -1,13 +1,11 @@
 //! `portolan flush`: removes entries from a running server's cache.
 
 use anyhow::Context as _;
-use portolan_console::FlushReport;
-use portolan_console::flush_path;
+use portolan_console::{FlushReport, flush_path};
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::admin_client::HealthAddressArgs;
-use crate::admin_client::send_request_with_fallback;
+use crate::admin_client::{HealthAddressArgs, send_request_with_fallback};
 use crate::terminal::print;
 
 /// The arguments of `portolan flush`.

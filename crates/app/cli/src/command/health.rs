@@ -3,8 +3,7 @@
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::admin_client::HealthAddressArgs;
-use crate::admin_client::send_request;
+use crate::admin_client::{HealthAddressArgs, send_request};
 
 /// The arguments of `portolan health`.
 #[derive(Debug, clap::Args)]

@@ -6,8 +6,7 @@ use portolan_console::table;
 use portolan_daemon::ServerOptions;
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::admin_client::HealthAddressArgs;
-use crate::admin_client::send_request_with_fallback;
+use crate::admin_client::{HealthAddressArgs, send_request_with_fallback};
 use crate::terminal::print;
 
 /// The arguments of `portolan members`.

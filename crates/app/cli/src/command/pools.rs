@@ -1,15 +1,10 @@
 //! `portolan pools`: lists the targets of pools and their health.
 
-use portolan_console::ListPage;
-use portolan_console::PoolItem;
-use portolan_console::escaped;
-use portolan_console::show_pools;
+use portolan_console::{ListPage, PoolItem, escaped, show_pools};
 use portolan_daemon::ServerOptions;
 
 use crate::admin_client::AdminTarget;
-use crate::api::ServerArgs;
-use crate::api::parse_response;
-use crate::api::show;
+use crate::api::{ServerArgs, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// Runs `portolan pools`.

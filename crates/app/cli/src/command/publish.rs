@@ -1,24 +1,15 @@
 //! `portolan publish`: lists published names, confirms deletions, requests takeovers, or runs the
 //! publishers once.
 
-use anyhow::anyhow;
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use clap::Subcommand;
-use portolan_console::ListPage;
-use portolan_console::escaped;
-use portolan_daemon::PublishOnce;
-use portolan_daemon::ServerOptions;
-use portolan_daemon::names_to_take_over;
-use portolan_publish::PublicationItem;
-use portolan_publish::RunResult;
-use portolan_publish::ZoneReport;
+use portolan_console::{ListPage, escaped};
+use portolan_daemon::{PublishOnce, ServerOptions, names_to_take_over};
+use portolan_publish::{PublicationItem, RunResult, ZoneReport};
 use portolan_telemetry::admin::RouteMethod;
 
-use crate::admin_client::AdminTarget;
-use crate::admin_client::send_request_with_fallback;
-use crate::api::ServerArgs;
-use crate::api::parse_response;
-use crate::api::show;
+use crate::admin_client::{AdminTarget, send_request_with_fallback};
+use crate::api::{ServerArgs, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// The exit code when changes remain unapplied, or when this configuration owns no record.

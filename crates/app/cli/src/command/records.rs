@@ -1,15 +1,9 @@
 //! `portolan records`: lists the local records of a running server.
 
-use portolan_console::ListPage;
-use portolan_console::RecordItem;
-use portolan_console::show_records;
+use portolan_console::{ListPage, RecordItem, show_records};
 use portolan_daemon::ServerOptions;
 
-use crate::api::ServerArgs;
-use crate::api::api_path;
-use crate::api::fetch;
-use crate::api::parse_response;
-use crate::api::show;
+use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_NO_RECORDS;
 use crate::terminal::print_error;
 

@@ -1,18 +1,12 @@
 //! `portolan status`: shows the state of a running server.
 
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use portolan_console::ServerStatus;
-use portolan_console::show_status;
+use portolan_console::{ServerStatus, show_status};
 use portolan_daemon::ServerOptions;
 
-use crate::api::ServerArgs;
-use crate::api::api_path;
-use crate::api::fetch;
-use crate::api::parse_response;
-use crate::api::show;
+use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// The polling interval of `status --wait`.

@@ -4,13 +4,9 @@ mod screen;
 
 use std::time::Duration;
 
-use portolan_console::ListPage;
-use portolan_console::NameChangeItem;
-use portolan_console::ServerStatus;
-use portolan_console::TopName;
-use portolan_console::UpstreamItem;
-use portolan_console::show_status;
-use portolan_console::table;
+use portolan_console::{
+    ListPage, NameChangeItem, ServerStatus, TopName, UpstreamItem, show_status, table,
+};
 use portolan_daemon::ServerOptions;
 
 use self::screen::TerminalScreen;

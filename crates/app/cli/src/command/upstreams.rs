@@ -1,15 +1,9 @@
 //! `portolan upstreams`: lists the upstreams of a running server and their state.
 
-use portolan_console::ListPage;
-use portolan_console::UpstreamItem;
-use portolan_console::table;
+use portolan_console::{ListPage, UpstreamItem, table};
 use portolan_daemon::ServerOptions;
 
-use crate::api::ServerArgs;
-use crate::api::api_path;
-use crate::api::fetch;
-use crate::api::parse_response;
-use crate::api::show;
+use crate::api::{ServerArgs, api_path, fetch, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// Runs `portolan upstreams`.

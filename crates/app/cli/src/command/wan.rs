@@ -4,9 +4,7 @@ use portolan_daemon::ServerOptions;
 use serde_json::Value;
 
 use crate::admin_client::AdminTarget;
-use crate::api::ServerArgs;
-use crate::api::parse_response;
-use crate::api::show;
+use crate::api::{ServerArgs, parse_response, show};
 use crate::exit::EXIT_DEGRADED;
 
 /// Prints the public addresses and the answer of each lookup server.

@@ -1,9 +1,7 @@
 //! Writes parsed server blocks as Corefile text.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawBlock, RawDirective, Token};
 
 /// Formats server blocks as a Corefile.
 ///

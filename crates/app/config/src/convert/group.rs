@@ -6,27 +6,19 @@
 
 use std::sync::Arc;
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::form::{DirectiveForm, TomlShape};
 use portolan_corefile::key::DEFAULT_PORT;
 use portolan_corefile::position::Located;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_server::bind::Bind;
-use portolan_server::bind::BindTarget;
+use portolan_corefile::token::{RawBlock, RawDirective};
+use portolan_server::bind::{Bind, BindTarget};
 use portolan_server::view;
 
 use crate::build::build;
-use crate::convert::table;
 use crate::convert::table::RepeatPolicy;
-use crate::convert::toml;
-use crate::convert::toml::TomlEntry;
-use crate::convert::toml::TomlServer;
-use crate::directive::ServerBlock;
-use crate::directive::form_of;
-use crate::directive::root;
+use crate::convert::toml::{TomlEntry, TomlServer};
+use crate::convert::{table, toml};
+use crate::directive::{ServerBlock, form_of, root};
 use crate::lint;
 use crate::load::LoadOptions;
 

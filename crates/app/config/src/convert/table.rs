@@ -4,16 +4,11 @@
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::env::expand_all;
 use portolan_corefile::environment::Env;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::ArgumentKind;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
-use portolan_corefile::form::TomlValueKind as Kind;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::RawProperty as Line;
-use portolan_corefile::token::Token;
+use portolan_corefile::form::{
+    ArgumentFallback, ArgumentForm, ArgumentKind, DirectiveForm, PropertyForm, TomlShape,
+    TomlValueKind as Kind,
+};
+use portolan_corefile::token::{RawDirective, RawProperty as Line, Token};
 use portolan_files::hosts::directive as hosts;
 use portolan_forward::cache_setup as cache;
 use portolan_server::view;

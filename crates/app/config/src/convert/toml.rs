@@ -2,11 +2,10 @@
 
 use std::fmt::Write as _;
 
-use crate::convert::table::TomlTable;
-use crate::convert::table::TomlValue;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{DirectiveForm, TomlShape};
 use portolan_corefile::token::Token;
+
+use crate::convert::table::{TomlTable, TomlValue};
 
 /// A `[[server]]` table of the TOML output.
 #[derive(Clone, Debug)]

@@ -6,10 +6,7 @@ use std::sync::Arc;
 
 use portolan_corefile::address::ListenAddress;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::secret_file::read_file;

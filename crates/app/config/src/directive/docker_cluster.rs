@@ -1,18 +1,14 @@
 //! The `docker-cluster` directive, which configures both the `docker` and the `cluster` crate.
 
-pub use portolan_cluster::ClusterAddress;
-pub use portolan_cluster::ClusterSecret;
-pub use portolan_cluster::directive::ClusterOptions;
 use portolan_cluster::directive::ClusterParser;
-pub use portolan_cluster::directive::ClusterSeed;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+pub use portolan_cluster::directive::{ClusterOptions, ClusterSeed};
+pub use portolan_cluster::{ClusterAddress, ClusterSecret};
+use portolan_corefile::form::{DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 pub use portolan_docker::directive::DockerEndpoint;
-use portolan_docker::directive::DockerParser;
-use portolan_docker::directive::DockerSettings;
+use portolan_docker::directive::{DockerParser, DockerSettings};
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("docker-cluster").properties(&[
     PropertyForm::words("docker_socket URL..."),

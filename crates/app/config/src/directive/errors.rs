@@ -3,14 +3,11 @@
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
 use portolan_corefile::pattern;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("errors [stdout]").properties(&[

@@ -1,15 +1,13 @@
 //! The `health` directive: an HTTP endpoint that reports that the process is alive.
 
-use portolan_corefile::values::read_endpoint;
 use std::time::Duration;
 
 use portolan_corefile::address::ListenAddress;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
+use portolan_corefile::values::read_endpoint;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("health [ADDRESS]")
     .arguments(&[ArgumentForm::word("address")])

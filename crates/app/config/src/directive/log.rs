@@ -2,21 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use portolan_proto::Name;
-
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{
+    ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm, TomlShape,
+};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
-use portolan_corefile::zone::list;
-use portolan_corefile::zone::parse_zones;
+use portolan_corefile::zone::{list, parse_zones};
+use portolan_proto::Name;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("log [NAMES...] [FORMAT]")
     .shaped(TomlShape::Tables)

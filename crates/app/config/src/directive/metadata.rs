@@ -2,8 +2,7 @@
 //!
 //! It is accepted for compatibility; the metadata is always available.
 
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;

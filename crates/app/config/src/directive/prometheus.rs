@@ -1,9 +1,7 @@
 //! `prometheus`: an HTTP endpoint with the metrics.
 
 use portolan_corefile::address::ListenAddress;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::suggestion::suggestion;

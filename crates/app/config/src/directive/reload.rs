@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;

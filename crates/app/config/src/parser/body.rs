@@ -1,15 +1,13 @@
 //! Parses the body of a server block: directives and their properties.
 
-use crate::catalog;
-use crate::directive::form_of;
-use crate::parser::CorefileParser;
-use crate::parser::not_closed;
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::form::DirectiveForm;
 use portolan_corefile::position::SourcePosition;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::RawProperty;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, RawProperty, Token};
+
+use crate::catalog;
+use crate::directive::form_of;
+use crate::parser::{CorefileParser, not_closed};
 
 impl CorefileParser<'_> {
     /// Parses directives up to the closing brace of the block that starts at `braced`, or to the

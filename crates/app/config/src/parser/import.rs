@@ -4,20 +4,18 @@
 //! one `*` and one `?`.
 
 use std::io;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use portolan_corefile::diagnostic::ConfigError;
+use portolan_corefile::env::{EnvExpansion, expand_all};
+use portolan_corefile::lexer::lex;
+use portolan_corefile::position::SourcePosition;
+use portolan_corefile::token::Token;
 use portolan_text::file;
 
 use crate::load::decode_config_text;
 use crate::parser::CorefileParser;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::env::EnvExpansion;
-use portolan_corefile::env::expand_all;
-use portolan_corefile::lexer::lex;
-use portolan_corefile::position::SourcePosition;
-use portolan_corefile::token::Token;
 
 impl CorefileParser<'_> {
     /// Processes an `import` whose keyword was just consumed.

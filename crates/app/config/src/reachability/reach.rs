@@ -7,27 +7,18 @@
 //! Testing each sample against each stage is quadratic. In a large block, only `forward` directives
 //! are checked, each with one lookup of its ancestor zones.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_basic::rewrite::NameMatch;
-use portolan_basic::rewrite::NameRewrite;
-use portolan_basic::rewrite::RewriteAction;
+use portolan_basic::rewrite::{NameMatch, NameRewrite, RewriteAction};
 use portolan_basic::template::Template;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
-use portolan_corefile::zone::ancestors;
-use portolan_corefile::zone::list;
+use portolan_corefile::position::{Located, SourcePosition};
+use portolan_corefile::zone::{ancestors, list};
 use portolan_forward::ForwardConfig;
-use portolan_proto::Class;
-use portolan_proto::Name;
+use portolan_proto::{Class, Name};
 
-use super::StageInfo;
-use super::has_traefik;
-use super::reached;
-use crate::directive::DirectiveOccurrence;
-use crate::directive::ServerBlock;
+use super::{StageInfo, has_traefik, reached};
+use crate::directive::{DirectiveOccurrence, ServerBlock};
 
 /// The number of zones and directives above which a block is too large for sampling.
 const MAX_SAMPLED: usize = 500;

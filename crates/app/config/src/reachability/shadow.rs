@@ -1,11 +1,9 @@
 //! Finds the zones of a server block that are shadowed by other blocks on the same listeners.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_corefile::key::Scheme;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
+use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::zone::ancestors;
 use portolan_proto::Name;
 use portolan_server::bind::BindTarget;

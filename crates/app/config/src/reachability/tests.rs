@@ -1,11 +1,10 @@
 //! Tests of stage order and reachability.
 
+use portolan_corefile::diagnostic::ConfigWarning;
+
 use super::*;
 use crate::catalog::directive_names;
-use crate::load::LoadOptions;
-use crate::load::LoadedConfig;
-use crate::load::load_corefile;
-use portolan_corefile::diagnostic::ConfigWarning;
+use crate::load::{LoadOptions, LoadedConfig, load_corefile};
 
 fn load(text: &str) -> LoadedConfig {
     let env = |_: &str| None;

@@ -1,21 +1,14 @@
 //! Translates a directive's TOML table to Corefile tokens, following the directive's declared
 //! syntax.
 
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::ArgumentKind;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlValueKind;
+use portolan_corefile::form::{
+    ArgumentFallback, ArgumentForm, ArgumentKind, DirectiveForm, PropertyForm, TomlValueKind,
+};
 use portolan_corefile::suggestion::suggestion;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::RawProperty as Line;
-use portolan_corefile::token::Token;
-use toml::de::DeTable;
-use toml::de::DeValue;
+use portolan_corefile::token::{RawDirective, RawProperty as Line, Token};
+use toml::de::{DeTable, DeValue};
 
-use crate::toml::source::TomlNode;
-use crate::toml::source::TomlSource;
+use crate::toml::source::{TomlNode, TomlSource};
 
 /// A builder that translates a TOML table into a Corefile directive.
 struct DirectiveBuilder<'d, 's, 'a> {

@@ -1,21 +1,15 @@
 //! Translates the `[[server]]` tables of a TOML file to Corefile server blocks.
 
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
-use portolan_corefile::token::RawBlock;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::form::{DirectiveForm, TomlShape};
+use portolan_corefile::token::{RawBlock, RawDirective, Token};
 use portolan_corefile::zone::ZoneSpec;
 use toml::Spanned;
-use toml::de::DeTable;
-use toml::de::DeValue;
+use toml::de::{DeTable, DeValue};
 
 use crate::directive::FORMS;
 use crate::lint;
-use crate::toml::directive;
-use crate::toml::shape;
-use crate::toml::source::TomlNode;
-use crate::toml::source::TomlSource;
+use crate::toml::source::{TomlNode, TomlSource};
+use crate::toml::{directive, shape};
 
 /// Translates one `[[server]]` table. Returns `None` if it is not a table or has no `zones` key.
 pub(super) fn block(node: &TomlNode<'_>, source: &mut TomlSource<'_>) -> Option<RawBlock> {

@@ -1,16 +1,12 @@
 //! Error messages with hints for TOML tables that are misplaced or have the wrong shape.
 
+use portolan_corefile::form::{
+    ArgumentFallback, ArgumentKind, DirectiveForm, TomlShape, TomlValueKind,
+};
 use toml::de::DeValue;
 
-use crate::directive::FORMS;
-use crate::directive::form_of;
-use crate::toml::source::TomlNode;
-use crate::toml::source::TomlSource;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentKind;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
-use portolan_corefile::form::TomlValueKind;
+use crate::directive::{FORMS, form_of};
+use crate::toml::source::{TomlNode, TomlSource};
 
 /// Reports a directive that should be a table, with the correct syntax.
 pub(super) fn explain_table(

@@ -2,17 +2,13 @@
 
 use std::sync::Arc;
 
-use toml::Spanned;
-use toml::de::DeInteger;
-use toml::de::DeValue;
-
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::env::EnvExpansion;
-use portolan_corefile::env::expand_all;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::env::{EnvExpansion, expand_all};
 use portolan_corefile::environment::Env;
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::token::Token;
+use toml::Spanned;
+use toml::de::{DeInteger, DeValue};
 
 const STRIDE: usize = 128;
 

@@ -1,7 +1,6 @@
 //! Checks that the responses signed by a server block can be validated.
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_proto::Name;
 
 use crate::directive::ServerBlock;

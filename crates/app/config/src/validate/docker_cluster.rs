@@ -2,17 +2,14 @@
 
 use std::net::IpAddr;
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::position::Located;
 use portolan_corefile::zone::list;
 use portolan_proto::Name;
-use portolan_text::NamePattern;
-use portolan_text::PatternSegment;
+use portolan_text::{NamePattern, PatternSegment};
 
 use crate::directive::ServerBlock;
-use crate::directive::docker_cluster::ClusterOptions;
-use crate::directive::docker_cluster::DockerCluster;
+use crate::directive::docker_cluster::{ClusterOptions, DockerCluster};
 
 /// Reports clusters that would bind the same port. Identical directives share one cluster and do
 /// not conflict.

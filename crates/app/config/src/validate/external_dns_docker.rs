@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::directive::ServerBlock;
-use crate::directive::errors::ReportLevel;
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::duration::SignedDuration;
 use portolan_corefile::environment::Env;
 use portolan_corefile::position::Located;
+
+use crate::directive::ServerBlock;
+use crate::directive::errors::ReportLevel;
 
 /// Process-wide settings from the environment variables of external-dns-docker.
 #[derive(Default)]

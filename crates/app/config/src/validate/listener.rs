@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::directive::ServerBlock;
-use crate::overlap::bind_targets;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::diagnostic::{Diagnostics, IgnoredExtent};
 use portolan_corefile::key::Scheme;
 use portolan_corefile::position::Located;
+
+use crate::directive::ServerBlock;
+use crate::overlap::bind_targets;
 
 /// Warns about each directive that differs from the one that its listener uses.
 pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {

@@ -1,11 +1,10 @@
 //! The limit on the total size of all pools.
 
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::position::Located;
 use portolan_target::MAX_HOST_ADDRESSES;
 
 use crate::directive::ServerBlock;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::position::Located;
 
 /// Checks that all pools together are not too large.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {

@@ -1,7 +1,6 @@
 //! Validates publishers against each other and against the sources of their server blocks.
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::environment::Env;
 use portolan_corefile::position::Located;
 use portolan_proto::Name;

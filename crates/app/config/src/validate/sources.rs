@@ -1,9 +1,9 @@
 //! The limit on the directives that provide local names.
 
-use crate::directive::ServerBlock;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::position::Located;
+
+use crate::directive::ServerBlock;
 
 /// The record table has layers for 32,768 sources, and those of two configurations run side by
 /// side during a reload.

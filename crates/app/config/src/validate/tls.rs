@@ -1,16 +1,11 @@
 //! Checks that the keys of encrypted listeners and their directives are consistent.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::diagnostic::IgnoredExtent;
-use portolan_corefile::key::Scheme;
-use portolan_corefile::key::ServerBlockKey;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics, IgnoredExtent};
+use portolan_corefile::key::{Scheme, ServerBlockKey};
 use portolan_corefile::position::Located;
-use portolan_server::tls::ClientAuth;
-use portolan_server::tls::USAGE;
+use portolan_server::tls::{ClientAuth, USAGE};
 
 use crate::directive::ServerBlock;
 

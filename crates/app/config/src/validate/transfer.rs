@@ -1,10 +1,10 @@
 //! Checks that a server block with `transfer` has zones to transfer.
 
+use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::zone::list;
 use portolan_proto::Name;
 
 use crate::directive::ServerBlock;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::zone::list;
 
 /// Warns about each `transfer` directive that covers none of the block's zones.
 pub(crate) fn warn_without_zones(block: &ServerBlock, sink: &mut Diagnostics) {

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
+use portolan_corefile::position::Located;
 use portolan_proto::Name;
 use portolan_tsig::TsigKey;
 
 use crate::directive::ServerBlock;
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
-use portolan_corefile::position::Located;
 
 impl ServerBlock {
     /// Returns whether any directive of the block refers to a TSIG key.

@@ -1,7 +1,8 @@
 //! Checks that the name servers of a `zone` directive have addresses.
 
-use crate::directive::ServerBlock;
 use portolan_corefile::diagnostic::Diagnostics;
+
+use crate::directive::ServerBlock;
 
 /// Warns about name servers without an address if no directive provides this host's address.
 pub(crate) fn validate(block: &ServerBlock, sink: &mut Diagnostics) {

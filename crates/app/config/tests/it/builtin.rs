@@ -1,10 +1,6 @@
 //! Tests of the built-in configuration and of real-world Corefiles.
 
-use portolan_config::BUILTIN_COREFILE;
-use portolan_config::LoadOptions;
-use portolan_config::UnknownAction;
-use portolan_config::load_builtin;
-use portolan_config::load_corefile;
+use portolan_config::{BUILTIN_COREFILE, LoadOptions, UnknownAction, load_builtin, load_corefile};
 
 use crate::support::load;
 

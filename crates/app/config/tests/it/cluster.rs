@@ -4,12 +4,9 @@
 use std::time::Duration;
 
 use portolan_cluster::ReplicationRules;
-use portolan_config::ClusterAddress;
-use portolan_config::ClusterOptions;
-use portolan_config::ClusterSeed;
+use portolan_config::{ClusterAddress, ClusterOptions, ClusterSeed};
 
-use crate::support::load;
-use crate::support::load_with;
+use crate::support::{load, load_with};
 
 /// A test case: a property, its environment variable (empty if none), an invalid value and the
 /// expected error.

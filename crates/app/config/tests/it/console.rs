@@ -1,13 +1,9 @@
 //! Tests of the `console` directive: its listen address and access control.
 
-use portolan_config::ConsoleEndpoint;
-use portolan_config::ConsoleSettings;
+use portolan_config::{ConsoleEndpoint, ConsoleSettings};
 use portolan_forward::AllowFrom;
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::config;
-use crate::support::in_root;
+use crate::support::{assert_refused, assert_warned, config, in_root};
 
 fn console(stanza: &str) -> ConsoleSettings {
     let console = config(&in_root(stanza)).console;

@@ -1,16 +1,12 @@
 //! Round-trip tests of the conversion between Corefile and TOML.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use portolan_config::LoadOptions;
-use portolan_config::ServerBlock;
-use portolan_config::ValidatedConfig;
-use portolan_config::corefile_to_toml;
-use portolan_config::load_corefile;
-use portolan_config::load_toml;
-use portolan_config::toml_to_corefile;
+use portolan_config::{
+    LoadOptions, ServerBlock, ValidatedConfig, corefile_to_toml, load_corefile, load_toml,
+    toml_to_corefile,
+};
 use regex::Regex;
 
 /// An environment with a list, a number and a secret.

@@ -1,13 +1,9 @@
 //! Tests that input accepted by CoreDNS is accepted here, with a warning if it is suspicious.
 
-use portolan_basic::rewrite::NameSubstitution;
-use portolan_basic::rewrite::RewriteAction;
+use portolan_basic::rewrite::{NameSubstitution, RewriteAction};
 
 use crate::convert::round_trip;
-use crate::support::assert_refused;
-use crate::support::in_root;
-use crate::support::load;
-use crate::support::stanza;
+use crate::support::{assert_refused, in_root, load, stanza};
 
 /// Valid stanzas in an unusual spelling, each with its usual spelling.
 const SPELLINGS: &[(&str, &str)] = &[

@@ -3,17 +3,10 @@
 
 use std::time::Duration;
 
-use portolan_config::ReadyMonitor;
-use portolan_config::ReportLevel;
-use portolan_config::ResponseClass;
-use portolan_config::UnknownAction;
+use portolan_config::{ReadyMonitor, ReportLevel, ResponseClass, UnknownAction};
 use portolan_forward::StaleMode;
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::in_root;
-use crate::support::load;
-use crate::support::stanza;
+use crate::support::{assert_refused, assert_warned, in_root, load, stanza};
 
 /// Stanzas that are accepted.
 const ACCEPTED: &[&str] = &[

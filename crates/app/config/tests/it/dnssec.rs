@@ -1,8 +1,6 @@
 //! Tests of the `dnssec` directive.
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::block;
+use crate::support::{assert_refused, assert_warned, block};
 
 /// Returns a Corefile with a `dnssec` that has these properties, followed by other directives. `;`
 /// is a line break.

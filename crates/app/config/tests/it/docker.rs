@@ -2,15 +2,9 @@
 
 use std::time::Duration;
 
-use portolan_config::DockerCluster;
-use portolan_config::UnknownAction;
+use portolan_config::{DockerCluster, UnknownAction};
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::in_root;
-use crate::support::load;
-use crate::support::load_with;
-use crate::support::stanza;
+use crate::support::{assert_refused, assert_warned, in_root, load, load_with, stanza};
 
 /// Loads a `docker-cluster` without properties, using these environment variables.
 fn in_environment(variables: &[(&str, &str)]) -> Result<DockerCluster, String> {

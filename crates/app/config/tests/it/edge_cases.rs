@@ -1,12 +1,7 @@
 //! Edge cases of the Corefile syntax. Where CoreDNS silently misreads the input, the corrected
 //! behavior is tested.
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::block;
-use crate::support::config;
-use crate::support::load;
-use crate::support::load_with;
+use crate::support::{assert_refused, assert_warned, block, config, load, load_with};
 
 /// The expected result of loading a Corefile.
 enum ExpectedLoad {
@@ -18,9 +13,7 @@ enum ExpectedLoad {
     Refused(&'static str),
 }
 
-use ExpectedLoad::Accepted;
-use ExpectedLoad::Refused;
-use ExpectedLoad::Warned;
+use ExpectedLoad::{Accepted, Refused, Warned};
 
 /// The case number, the Corefile and the expected result.
 const CASES: &[(u32, &str, ExpectedLoad)] = &[

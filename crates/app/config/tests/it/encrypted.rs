@@ -2,9 +2,7 @@
 
 use portolan_config::Scheme;
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::load;
+use crate::support::{assert_refused, assert_warned, load};
 
 #[test]
 fn tls_and_quic_share_their_port() {

@@ -5,10 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_config::DockerCluster;
-use portolan_config::ReportLevel;
-use portolan_config::ServerBlock;
-use portolan_config::ValidatedConfig;
+use portolan_config::{DockerCluster, ReportLevel, ServerBlock, ValidatedConfig};
 
 use crate::support::load_with;
 

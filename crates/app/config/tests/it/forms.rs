@@ -1,10 +1,8 @@
 //! Tests of the errors for a file in the wrong format and for TOML tables of the wrong shape.
 
-use portolan_config::LoadOptions;
-use portolan_config::load_toml;
+use portolan_config::{LoadOptions, load_toml};
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
+use crate::support::{assert_refused, assert_warned};
 
 /// Loads TOML and returns its errors, or else its warnings, one per line.
 fn messages(text: &str) -> String {

@@ -2,17 +2,10 @@
 
 use std::time::Duration;
 
-use portolan_forward::AllowFrom;
-use portolan_forward::DohMethod;
-use portolan_forward::SelectionPolicy;
-use portolan_forward::UpstreamConfig;
+use portolan_forward::{AllowFrom, DohMethod, SelectionPolicy, UpstreamConfig};
 use portolan_proto::Rcode;
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::in_root;
-use crate::support::load;
-use crate::support::stanza;
+use crate::support::{assert_refused, assert_warned, in_root, load, stanza};
 
 /// Stanzas that are accepted.
 const ACCEPTED: &[&str] = &[

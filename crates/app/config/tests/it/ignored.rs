@@ -1,10 +1,8 @@
 //! Tests that settings without effect are listed as ignored.
 
-use portolan_config::BUILTIN_COREFILE;
-use portolan_config::IgnoredExtent;
+use portolan_config::{BUILTIN_COREFILE, IgnoredExtent};
 
-use crate::support::in_root;
-use crate::support::load;
+use crate::support::{in_root, load};
 
 /// Returns the directive, extent and line of each ignored setting, and asserts that each has a
 /// warning.

@@ -3,10 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use portolan_config::ConfigErrors;
-use portolan_config::LoadOptions;
-use portolan_config::LoadedConfig;
-use portolan_config::load_corefile;
+use portolan_config::{ConfigErrors, LoadOptions, LoadedConfig, load_corefile};
 
 fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
     let directory = tempfile::tempdir().expect("a directory");

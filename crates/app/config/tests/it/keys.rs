@@ -1,14 +1,9 @@
 //! Tests of server block keys: zones, ports, schemes and conflicts between blocks.
 
-use portolan_config::LoadOptions;
-use portolan_config::Scheme;
-use portolan_config::load_corefile;
+use portolan_config::{LoadOptions, Scheme, load_corefile};
 use portolan_server::bind::BindTarget;
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::block;
-use crate::support::load;
+use crate::support::{assert_refused, assert_warned, block, load};
 
 /// Loads a block with these keys and returns its zones as `zone:port`.
 fn listeners(keys: &str, default_port: Option<u16>) -> Vec<String> {

@@ -2,15 +2,9 @@
 
 use std::fs;
 
-use portolan_config::LoadOptions;
-use portolan_config::decode_config_text;
-use portolan_config::load_toml;
+use portolan_config::{LoadOptions, decode_config_text, load_toml};
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::in_root;
-use crate::support::load;
-use crate::support::stanza;
+use crate::support::{assert_refused, assert_warned, in_root, load, stanza};
 
 #[test]
 fn commas_in_lists_are_treated_as_separators() {

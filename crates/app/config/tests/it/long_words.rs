@@ -1,10 +1,6 @@
 //! Tests that messages stay short even if they quote very long tokens.
 
-use portolan_config::ConfigErrors;
-use portolan_config::ConfigWarning;
-use portolan_config::LoadOptions;
-use portolan_config::load_corefile;
-use portolan_config::load_toml;
+use portolan_config::{ConfigErrors, ConfigWarning, LoadOptions, load_corefile, load_toml};
 
 /// Corefiles that cause an error or a warning about the token that replaces `@`.
 const COREFILES: &[&str] = &[

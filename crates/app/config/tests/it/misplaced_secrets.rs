@@ -1,12 +1,9 @@
 //! Tests that no message reveals a secret, whichever token of a configuration it replaces or
 //! precedes.
 
-use portolan_config::ConfigErrors;
-use portolan_config::LoadOptions;
-use portolan_config::corefile_to_toml;
-use portolan_config::load_corefile;
-use portolan_config::load_toml;
-use portolan_config::toml_to_corefile;
+use portolan_config::{
+    ConfigErrors, LoadOptions, corefile_to_toml, load_corefile, load_toml, toml_to_corefile,
+};
 
 use crate::support::load_with;
 

@@ -1,8 +1,6 @@
 //! Tests that no input or environment makes the loader panic or hang.
 
-use portolan_config::LoadOptions;
-use portolan_config::load_corefile;
-use portolan_config::load_toml;
+use portolan_config::{LoadOptions, load_corefile, load_toml};
 use proptest::prelude::*;
 
 /// Loads text both as a Corefile and as TOML. Any result is acceptable.

@@ -4,12 +4,7 @@ use std::time::Duration;
 
 use portolan_forward::SelectionPolicy;
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::config;
-use crate::support::in_root;
-use crate::support::load;
-use crate::support::stanza;
+use crate::support::{assert_refused, assert_warned, config, in_root, load, stanza};
 
 #[test]
 fn views_have_conditions_and_can_share_a_zone() {

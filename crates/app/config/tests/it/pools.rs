@@ -1,11 +1,8 @@
 //! Tests of the `pool` and `wan-address` directives.
 
-use portolan_config::LoadOptions;
-use portolan_config::corefile_to_toml;
+use portolan_config::{LoadOptions, corefile_to_toml};
 
-use crate::support::assert_refused;
-use crate::support::in_root;
-use crate::support::stanza;
+use crate::support::{assert_refused, in_root, stanza};
 
 #[test]
 fn every_property_means_the_same_in_toml() {

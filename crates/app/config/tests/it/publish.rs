@@ -6,14 +6,10 @@ use std::time::Duration;
 
 use portolan_config::LoadedConfig;
 use portolan_publish::Publish;
-use portolan_publish::ownership::AdoptionRule;
-use portolan_publish::ownership::ForeignPublisher;
-use portolan_publish::ownership::OwnershipAffixes;
-use portolan_publish::plan::DeletionLimit;
-use portolan_publish::plan::SubstituteTarget;
+use portolan_publish::ownership::{AdoptionRule, ForeignPublisher, OwnershipAffixes};
+use portolan_publish::plan::{DeletionLimit, SubstituteTarget};
 
-use crate::support::assert_refused;
-use crate::support::load_with;
+use crate::support::{assert_refused, load_with};
 
 /// A base64 secret that must not appear in any output.
 const SECRET: &str = "c2VjcmV0IG9mIGEga2V5";

@@ -2,13 +2,9 @@
 //!
 //! Nothing is timed. At these sizes, quadratic work exceeds the timeout of the test runner.
 
-use portolan_config::LoadOptions;
-use portolan_config::load_toml;
+use portolan_config::{LoadOptions, load_toml};
 
-use crate::support::assert_refused;
-use crate::support::config;
-use crate::support::load;
-use crate::support::load_with;
+use crate::support::{assert_refused, config, load, load_with};
 
 /// Repeats a text with the numbers below `count` in place of `@`.
 fn numbered(count: usize, text: &str) -> String {

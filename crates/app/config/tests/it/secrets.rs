@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use portolan_config::ClusterSecret;
-use portolan_config::LoadedConfig;
+use portolan_config::{ClusterSecret, LoadedConfig};
 
 use crate::support::load_with;
 

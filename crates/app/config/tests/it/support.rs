@@ -1,11 +1,8 @@
 //! Helpers that load configurations with a fake environment.
 
-use portolan_config::Environment;
-use portolan_config::LoadOptions;
-use portolan_config::LoadedConfig;
-use portolan_config::ServerBlock;
-use portolan_config::ValidatedConfig;
-use portolan_config::load_corefile;
+use portolan_config::{
+    Environment, LoadOptions, LoadedConfig, ServerBlock, ValidatedConfig, load_corefile,
+};
 
 struct FakeEnvironment<'a>(&'a [(&'a str, &'a str)]);
 

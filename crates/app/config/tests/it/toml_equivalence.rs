@@ -1,8 +1,6 @@
 //! Tests that a Corefile and the equivalent TOML produce the same configuration.
 
-use portolan_config::LoadOptions;
-use portolan_config::load_corefile;
-use portolan_config::load_toml;
+use portolan_config::{LoadOptions, load_corefile, load_toml};
 
 /// Asserts that both texts produce the same blocks, process-wide settings and number of warnings.
 fn assert_equivalent(corefile: &str, toml: &str) {

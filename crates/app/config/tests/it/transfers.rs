@@ -4,16 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use portolan_authority::transfer::TransferClients;
-use portolan_proto::Opcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Opcode, Rtype};
 use portolan_server::tsig::TsigRequirement;
 
-use crate::support::assert_refused;
-use crate::support::block;
-use crate::support::config;
-use crate::support::in_root;
-use crate::support::load;
-use crate::support::stanza;
+use crate::support::{assert_refused, block, config, in_root, load, stanza};
 
 #[test]
 fn transfers_are_allowed_to_servers_networks_or_any_client() {

@@ -6,11 +6,7 @@ use std::time::Duration;
 use portolan_config::ServerBlock;
 use portolan_proto::Name;
 
-use crate::support::assert_refused;
-use crate::support::assert_warned;
-use crate::support::block;
-use crate::support::in_root;
-use crate::support::stanza;
+use crate::support::{assert_refused, assert_warned, block, in_root, stanza};
 
 fn names(texts: &[&str]) -> Vec<Name> {
     texts

@@ -3,19 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_authority::active_zones::ActiveZone;
-use portolan_authority::active_zones::ActiveZones;
-use portolan_config::Located;
-use portolan_config::ServerBlock;
-use portolan_config::SourcePosition;
+use portolan_authority::active_zones::{ActiveZone, ActiveZones};
+use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_forward::Resolver;
 use portolan_problems::Problem;
-use portolan_proto::Name;
-use portolan_proto::Opcode;
-use portolan_proto::Rtype;
-use portolan_server::LocalLayer;
-use portolan_server::RuntimeBlock;
+use portolan_proto::{Name, Opcode, Rtype};
 use portolan_server::tsig::TsigRequirement;
+use portolan_server::{LocalLayer, RuntimeBlock};
 use portolan_table::LayerId;
 
 use super::problems;

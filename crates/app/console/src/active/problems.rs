@@ -1,10 +1,7 @@
 //! Problems for the parts of a configuration that no query reaches.
 
-use portolan_config::ServerBlock;
-use portolan_config::StageInfo;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_config::{ServerBlock, StageInfo};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 
 const UNREACHABLE_BLOCK: ProblemKind = ProblemKind::warning("unreachable_block");
 const UNREACHABLE_DIRECTIVE: ProblemKind = ProblemKind::warning("unreachable_directive");

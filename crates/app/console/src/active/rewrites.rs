@@ -1,8 +1,6 @@
 //! Finds the query names that `rewrite` may turn into a given name.
 
-use portolan_basic::rewrite::NameMatch;
-use portolan_basic::rewrite::NameRewrite;
-use portolan_basic::rewrite::RewriteAction;
+use portolan_basic::rewrite::{NameMatch, NameRewrite, RewriteAction};
 use portolan_config::ServerBlock;
 use portolan_proto::Name;
 

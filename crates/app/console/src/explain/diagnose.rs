@@ -4,19 +4,12 @@ mod special;
 mod split;
 mod zone;
 
-use super::facts::ClientResult;
-use super::facts::ConfigRef;
-use super::facts::FormerOwner;
-use super::facts::LocalData;
-use super::facts::NearMiss;
-use super::facts::NearMissReason;
-use super::facts::QueryFacts;
-use crate::api::RecordOwner;
-use crate::api::SecondaryCause;
+use super::facts::{
+    ClientResult, ConfigRef, FormerOwner, LocalData, NearMiss, NearMissReason, QueryFacts,
+};
+use crate::api::{RecordOwner, SecondaryCause};
 use crate::text::age::age;
-use crate::text::capitalize;
-use crate::text::join_abridged;
-use crate::text::join_list;
+use crate::text::{capitalize, join_abridged, join_list};
 
 /// The cause of a query's answer, described for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]

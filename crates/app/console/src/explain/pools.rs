@@ -2,15 +2,12 @@
 
 use portolan_docker::FailingCheck;
 use portolan_server::QueryTrace;
-use portolan_table::HiddenReason;
-use portolan_table::RecordSource;
+use portolan_table::{HiddenReason, RecordSource};
 
 use super::facts::collect::CollectedFacts;
 use crate::api::Explanation;
-use crate::status::pools::failing_checks;
-use crate::status::pools::item::MAX_NAMED;
-use crate::status::pools::item::PoolItem;
-use crate::status::pools::pool_item;
+use crate::status::pools::item::{MAX_NAMED, PoolItem};
+use crate::status::pools::{failing_checks, pool_item};
 use crate::text::join_abridged;
 
 /// Extends an explanation with the effect that health checks and the public address have on the

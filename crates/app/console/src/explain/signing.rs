@@ -4,12 +4,7 @@ use portolan_authority::active_zones::ActiveZone;
 use portolan_proto::Rtype;
 use portolan_zone::dnssec::SignError;
 
-use super::facts::ClientResult;
-use super::facts::QueryFacts;
-use super::facts::SigningError;
-use super::facts::SigningFacts;
-use super::facts::ZoneFacts;
-use super::facts::ZoneState;
+use super::facts::{ClientResult, QueryFacts, SigningError, SigningFacts, ZoneFacts, ZoneState};
 use crate::api::SecondaryCause;
 use crate::text::join_list;
 

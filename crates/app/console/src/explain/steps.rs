@@ -3,19 +3,15 @@
 use portolan_authority::active_zones::has_zones;
 use portolan_forward::UpstreamStatus;
 use portolan_proto::Rtype;
-use portolan_server::QueryTrace;
-use portolan_server::StepOutcome;
-use portolan_table::LayerId;
-use portolan_table::RecordSource;
+use portolan_server::{QueryTrace, StepOutcome};
+use portolan_table::{LayerId, RecordSource};
 
 use super::facts::collect::CollectedFacts;
 use super::facts::rows::AttributedRow;
 use crate::active::block::ActiveBlock;
-use crate::api::ExplanationStep;
-use crate::api::RecordItem;
-use crate::records::api_row;
+use crate::api::{ExplanationStep, RecordItem};
 use crate::records::hidden::EARLIER_STAGE;
-use crate::records::type_and_value;
+use crate::records::{api_row, type_and_value};
 use crate::status::upstreams::describe_state;
 
 /// The result code of an explanation step and its description.

@@ -1,7 +1,6 @@
 //! The explanation for queries that `tsig` requires to be signed.
 
-use crate::api::Explanation;
-use crate::api::ExplanationStep;
+use crate::api::{Explanation, ExplanationStep};
 
 impl Explanation {
     /// Adapts the explanation to a query that the `tsig` directive at `written` refuses as

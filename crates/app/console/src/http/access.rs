@@ -4,14 +4,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_basic::acl::AclRule;
-use portolan_basic::acl::restricts;
-use portolan_config::ConsoleToken;
-use portolan_config::ValidatedConfig;
+use portolan_basic::acl::{AclRule, restricts};
+use portolan_config::{ConsoleToken, ValidatedConfig};
 use portolan_corefile::position::Located;
-use portolan_forward::AllowFrom;
-use portolan_forward::AllowedClients;
-use portolan_forward::NeighborNetworks;
+use portolan_forward::{AllowFrom, AllowedClients, NeighborNetworks};
 use portolan_proto::Name;
 use portolan_server::Server;
 use portolan_server::bind::interfaces;

@@ -3,16 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_telemetry::admin::AdminRequest;
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::StreamEvent;
+use portolan_telemetry::admin::{AdminRequest, AdminResponse, StreamEvent};
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
-use super::json;
-use super::parameters;
 use super::parameters::ParameterError;
+use super::{json, parameters};
 use crate::Console;
 use crate::records::changes::change_item;
 

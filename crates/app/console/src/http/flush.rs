@@ -4,21 +4,14 @@ use std::future::ready;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portolan_forward::FlushSelector;
-use portolan_forward::ResponseCache;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::AdminRoute;
-use portolan_telemetry::admin::EndpointKind;
-use portolan_telemetry::admin::RouteAccess;
-use portolan_telemetry::admin::RouteHandler;
-use portolan_telemetry::admin::RouteMethod;
-use serde::Deserialize;
-use serde::Serialize;
+use portolan_forward::{FlushSelector, ResponseCache};
+use portolan_proto::{Name, Rtype};
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
+use serde::{Deserialize, Serialize};
 
-use super::url::escaped;
-use super::url::unescaped;
+use super::url::{escaped, unescaped};
 
 /// The path of the flush endpoint.
 const PATH: &str = "/cache/flush";

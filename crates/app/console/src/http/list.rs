@@ -1,7 +1,6 @@
 //! Pagination of long lists.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// One page of a list in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,7 @@
 use std::fmt;
 use std::fmt::Write as _;
 
-use askama::filters::Html;
-use askama::filters::escape;
+use askama::filters::{Html, escape};
 
 /// The query rate and the share of each outcome in one sampling interval of the chart.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

@@ -3,19 +3,13 @@
 use std::collections::BTreeMap;
 
 use portolan_forward::UpstreamStatus;
-use portolan_table::NameCounts;
-use portolan_table::SourceGroup;
-use portolan_telemetry::admin::AdminRequest;
-use portolan_telemetry::admin::AdminResponse;
+use portolan_table::{NameCounts, SourceGroup};
+use portolan_telemetry::admin::{AdminRequest, AdminResponse};
 
-use super::ChangeLine;
-use super::HomePageData;
-use super::MAX_CHANGES;
-use super::UpstreamLine;
 use super::chart::ChartMarker;
-use super::explain_page;
-use super::home_page;
-use super::records_page;
+use super::{
+    ChangeLine, HomePageData, MAX_CHANGES, UpstreamLine, explain_page, home_page, records_page,
+};
 use crate::Console;
 use crate::api::RecordOwner;
 use crate::http::parameters;
@@ -26,10 +20,7 @@ use crate::status::members::is_member_unreachable;
 use crate::status::traffic::CHART_SPAN;
 use crate::status::upstreams::describe_state;
 use crate::text::age::age;
-use crate::text::count;
-use crate::text::display_name;
-use crate::text::elapsed_since;
-use crate::text::is_forward_name;
+use crate::text::{count, display_name, elapsed_since, is_forward_name};
 
 /// The maximum number of changes marked on the chart.
 const MAX_MARKERS: usize = 64;

@@ -2,8 +2,7 @@
 
 use portolan_text::percent_encoded;
 
-use crate::api::ExplanationStep;
-use crate::api::RecordItem;
+use crate::api::{ExplanationStep, RecordItem};
 use crate::status::problems::item::ProblemItem;
 use crate::status::summary::ServerStatus;
 

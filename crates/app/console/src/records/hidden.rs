@@ -1,13 +1,8 @@
 //! Determines why a record is not served, using the same routing and stages that serve queries.
 
 use portolan_authority::active_zones::ActiveZone;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_table::HiddenReason;
-use portolan_table::RowExplanation;
-use portolan_table::TableSnapshot;
+use portolan_proto::{Name, Rdata, RrsetRef, Rtype};
+use portolan_table::{HiddenReason, RowExplanation, TableSnapshot};
 use portolan_zone::Zone;
 
 use crate::active::ConfigLayout;

@@ -3,11 +3,8 @@
 
 use std::fmt::Write as _;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::NameRows;
-use portolan_table::RowListing;
-use portolan_table::is_reverse;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{NameRows, RowListing, is_reverse};
 
 use super::filter::RecordFilter;
 use super::owner::owner;

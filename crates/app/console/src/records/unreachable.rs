@@ -1,28 +1,17 @@
 //! Reports names of containers and pools that no query can get.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::RecordSource;
-use portolan_table::RowExplanation;
-use portolan_table::RowListing;
-use portolan_table::TableSnapshot;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_proto::{Name, Rdata};
 use portolan_table::writer::TableObserver;
+use portolan_table::{RecordSource, RowExplanation, RowListing, TableSnapshot};
 use tokio::sync::Notify;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::hidden::EARLIER_STAGE;
-use super::hidden::NOT_ASKED;
-use super::hidden::RowsOfName;
+use super::hidden::{EARLIER_STAGE, NOT_ASKED, RowsOfName};
 use crate::ConsoleHandles;
 use crate::active::ConfigLayout;
 use crate::active::block::ActiveBlock;

@@ -1,26 +1,19 @@
 //! Adds the zones' own records to the list of all records.
 
 use std::cell::LazyCell;
-use std::hash::DefaultHasher;
-use std::hash::Hash as _;
-use std::hash::Hasher as _;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, RrsetRef, Rtype};
 use portolan_table::is_reverse;
-use portolan_zone::Zone;
-use portolan_zone::value_text;
+use portolan_zone::{Zone, value_text};
 
-use super::filter::RecordFilter;
-use super::filter::RecordPageBuilder;
+use super::filter::{RecordFilter, RecordPageBuilder};
 use super::hidden;
 use super::hidden::EARLIER_STAGE;
 use crate::active::ConfigLayout;
 use crate::active::block::ActiveBlock;
-use crate::api::RecordItem;
-use crate::api::RecordOwner;
+use crate::api::{RecordItem, RecordOwner};
 use crate::text::display_name;
 
 /// A snapshot of the zones of all blocks. A zone that several blocks serve identically appears

@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use portolan_kubernetes::KubernetesHandle;
-use portolan_kubernetes::KubernetesSourceError;
-use portolan_table::NameCounts;
-use portolan_table::SourceGroup;
+use portolan_kubernetes::{KubernetesHandle, KubernetesSourceError};
+use portolan_table::{NameCounts, SourceGroup};
 
 use crate::active::ConfigLayout;
 use crate::api::SourceItem;

@@ -1,20 +1,14 @@
 //! Facts about the served zones and how they treat a name.
 
-use portolan_authority::active_zones::ActiveZone;
-use portolan_authority::active_zones::has_zones;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_server::QueryTrace;
-use portolan_server::StepOutcome;
+use portolan_authority::active_zones::{ActiveZone, has_zones};
+use portolan_proto::{Name, Rtype};
+use portolan_server::{QueryTrace, StepOutcome};
 use portolan_zone::Unavailable;
 
 use crate::active::ConfigLayout;
 use crate::active::block::ActiveBlock;
 use crate::api::SourceItem;
-use crate::explain::facts::ConfigRef;
-use crate::explain::facts::DeeperName;
-use crate::explain::facts::ZoneFacts;
-use crate::explain::facts::ZoneState;
+use crate::explain::facts::{ConfigRef, DeeperName, ZoneFacts, ZoneState};
 use crate::explain::signing;
 use crate::text::display_name;
 

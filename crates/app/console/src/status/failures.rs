@@ -1,8 +1,6 @@
 //! Raises problems when clients get many failed answers, whatever the cause.
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_server::QueryTotals;
 
 const FAILURES: ProblemKind = ProblemKind::critical("failures");

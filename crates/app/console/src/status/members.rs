@@ -3,16 +3,14 @@
 use std::time::SystemTime;
 
 use portolan_cluster::MemberStatus;
-use portolan_table::MAX_NAME_CHANGES;
-use portolan_table::RecordSource;
 use portolan_table::change_history::ChangeLogEntry;
+use portolan_table::{MAX_NAME_CHANGES, RecordSource};
 
-use crate::Console;
-use crate::ConsoleHandles;
 use crate::http::list::ListPage;
 use crate::http::parameters;
 use crate::http::parameters::ParameterError;
 use crate::text::is_forward_name;
+use crate::{Console, ConsoleHandles};
 
 impl Console {
     /// Returns the requested page of cluster members.

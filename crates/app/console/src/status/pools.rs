@@ -5,9 +5,7 @@ pub(crate) mod item;
 use portolan_docker::FailingCheck;
 use portolan_pool::PoolStatus;
 
-use self::item::PoolHostItem;
-use self::item::PoolItem;
-use self::item::PoolTargetItem;
+use self::item::{PoolHostItem, PoolItem, PoolTargetItem};
 use crate::Console;
 use crate::active::ConfigLayout;
 use crate::http::list::ListPage;

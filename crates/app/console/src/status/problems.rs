@@ -2,8 +2,7 @@
 
 pub(crate) mod item;
 
-use portolan_problems::ActiveProblem;
-use portolan_problems::Severity;
+use portolan_problems::{ActiveProblem, Severity};
 use portolan_proto::Name;
 use portolan_server::QueryTrace;
 
@@ -79,8 +78,7 @@ fn to_api_problem(
 
 #[cfg(test)]
 mod tests {
-    use portolan_problems::Problem;
-    use portolan_problems::ProblemKind;
+    use portolan_problems::{Problem, ProblemKind};
 
     use super::*;
 

@@ -1,10 +1,8 @@
 //! Publishers in the API.
 
 use portolan_proto::Name;
-use portolan_publish::PublicationItem;
-use portolan_publish::ZoneReport;
-use serde_json::Value;
-use serde_json::json;
+use portolan_publish::{PublicationItem, ZoneReport};
+use serde_json::{Value, json};
 
 use crate::Console;
 use crate::http::list::ListPage;

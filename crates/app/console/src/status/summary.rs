@@ -1,11 +1,9 @@
 //! The state of the server as `status` reports it.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::problems::item::ProblemItem;
-use crate::text::count;
-use crate::text::join_list;
+use crate::text::{count, join_list};
 
 /// The health and key statistics of the server. The structure is flat and its texts are short, to
 /// suit dashboard widgets.

@@ -1,23 +1,17 @@
 //! Query statistics for the last ten minutes.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use portolan_server::Families;
-use portolan_server::QueryTotals;
-use tokio::time::Instant;
-use tokio::time::MissedTickBehavior;
+use portolan_server::{Families, QueryTotals};
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use super::failures;
 use super::summary::ServerStatus;
-use crate::page::chart::CHART_POINTS;
-use crate::page::chart::ChartSample;
+use crate::page::chart::{CHART_POINTS, ChartSample};
 
 /// The sampling interval, chosen so that the ten-minute chart has one sample per point.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5_357);

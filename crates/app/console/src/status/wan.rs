@@ -3,15 +3,11 @@
 use std::future::ready;
 
 use portolan_table::change_history::now;
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::AdminRoute;
-use portolan_telemetry::admin::EndpointKind;
-use portolan_telemetry::admin::RouteAccess;
-use portolan_telemetry::admin::RouteHandler;
-use portolan_telemetry::admin::RouteMethod;
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 use portolan_wan::WanMonitor;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::text::format_timestamp;
 

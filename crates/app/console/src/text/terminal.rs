@@ -1,8 +1,7 @@
 //! Plain-text output for terminals. The caller must escape it before printing.
 
 use super::columns::table;
-use crate::api::Explanation;
-use crate::api::RecordItem;
+use crate::api::{Explanation, RecordItem};
 use crate::http::list::ListPage;
 use crate::status::summary::ServerStatus;
 

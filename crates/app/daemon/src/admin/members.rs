@@ -2,14 +2,10 @@
 
 use std::future::ready;
 
-use portolan_cluster::ActiveClusters;
-use portolan_cluster::MemberStatus;
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::AdminRoute;
-use portolan_telemetry::admin::EndpointKind;
-use portolan_telemetry::admin::RouteAccess;
-use portolan_telemetry::admin::RouteHandler;
-use portolan_telemetry::admin::RouteMethod;
+use portolan_cluster::{ActiveClusters, MemberStatus};
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 
 /// Returns the admin route that lists the members of `clusters`.
 pub(super) fn route(clusters: ActiveClusters) -> AdminRoute {

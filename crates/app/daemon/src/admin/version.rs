@@ -2,16 +2,11 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::AdminRoute;
-use portolan_telemetry::admin::EndpointKind;
-use portolan_telemetry::admin::RouteAccess;
-use portolan_telemetry::admin::RouteHandler;
-use portolan_telemetry::admin::RouteMethod;
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
 
-use crate::version::BUILD_TIME;
-use crate::version::REVISION;
-use crate::version::VERSION;
+use crate::version::{BUILD_TIME, REVISION, VERSION};
 
 /// Returns the Joyride-compatible `/version` route.
 pub(super) fn route() -> AdminRoute {

@@ -1,8 +1,7 @@
 //! The problems that the `bind` directive can raise.
 
 use portolan_config::SourcePosition;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 
 pub(super) const ADDRESS_MISSING: ProblemKind = ProblemKind::info("address_missing");
 pub(super) const INTERFACE_MISSING: ProblemKind = ProblemKind::warning("interface_missing");

@@ -4,14 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use portolan_certificates::CertificateSource;
-use portolan_certificates::CertificateStore;
-use portolan_certificates::CertificateWarning;
-use portolan_certificates::ServerCertificate;
+use portolan_certificates::{
+    CertificateSource, CertificateStore, CertificateWarning, ServerCertificate,
+};
 use portolan_client::system_authorities;
-use portolan_server::tls::DdrPolicy;
-use portolan_server::tls::DdrSettings;
-use portolan_server::tls::Tls;
+use portolan_server::tls::{DdrPolicy, DdrSettings, Tls};
 
 use crate::tls;
 

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_config::ConfigError;
-use portolan_config::ConfigWarning;
-use portolan_config::SourcePosition;
+use portolan_config::{ConfigError, ConfigWarning, SourcePosition};
 use portolan_files::zones;
 
 use crate::load::LoadError;

@@ -1,45 +1,30 @@
 //! Builds a generation from a configuration.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_authority::LocalNames;
 use portolan_config as config;
-use portolan_config::Scheme;
-use portolan_config::ServerBlock;
-use portolan_config::ValidatedConfig;
+use portolan_config::{Scheme, ServerBlock, ValidatedConfig};
 use portolan_console::ActiveBlock;
 use portolan_corefile::location::ConfigLocation;
-use portolan_forward::PreviousStanzas;
-use portolan_forward::Resolver;
+use portolan_forward::{PreviousStanzas, Resolver};
 use portolan_proto::Name;
-use portolan_server::BlockComponents;
-use portolan_server::BlockHooks;
-use portolan_server::ListenAddr;
-use portolan_server::ListenerRouting;
-use portolan_server::RuntimeBlock;
 use portolan_server::bind::listeners_among;
-use portolan_telemetry::admin::AdminEndpoint;
-use portolan_telemetry::admin::EndpointKind;
+use portolan_server::{BlockComponents, BlockHooks, ListenAddr, ListenerRouting, RuntimeBlock};
+use portolan_telemetry::admin::{AdminEndpoint, EndpointKind};
 use portolan_telemetry::errors::ErrorReporter;
 use portolan_telemetry::readiness::ReadinessMode;
 use portolan_tsig::TsigKeyring;
 
 use super::listeners::ListenerSetup;
 use super::local::BlockSources;
-use super::next::PendingGeneration;
-use super::next::RetainedState;
+use super::next::{PendingGeneration, RetainedState};
 use super::upstreams;
-use crate::clusters;
-use crate::hooks;
-use crate::hooks::ErrorHook;
-use crate::hooks::QueryLogs;
-use crate::pipeline;
-use crate::pipeline::BlockPipeline;
-use crate::pipeline::ZoneContext;
-use crate::publish;
+use crate::hooks::{ErrorHook, QueryLogs};
+use crate::pipeline::{BlockPipeline, ZoneContext};
 use crate::services::SharedServices;
+use crate::{clusters, hooks, pipeline, publish};
 
 /// The builder of a new generation.
 pub(super) struct GenerationBuilder<'a> {

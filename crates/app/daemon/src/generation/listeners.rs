@@ -1,28 +1,19 @@
 //! Builds the listener settings of a configuration. If several blocks share a listener, the first
 //! block with a given directive sets it.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use portolan_config::Located;
-use portolan_config::ServerBlock;
-use portolan_config::ValidatedConfig;
+use portolan_config::{Located, ServerBlock, ValidatedConfig};
 use portolan_corefile::location::ConfigLocation;
-use portolan_forward::AllowedClients;
-use portolan_forward::HostInterfaceAddress;
+use portolan_forward::{AllowedClients, HostInterfaceAddress};
 use portolan_proto::Name;
-use portolan_server::DesignatedResolver;
-use portolan_server::DiscoveryStage;
-use portolan_server::ListenAddr;
-use portolan_server::ListenScheme;
-use portolan_server::ListenerRouting;
-use portolan_server::ListenerSettings;
-use portolan_server::RateLimiter;
-use portolan_server::Stage;
-use portolan_server::bind;
 use portolan_server::multisocket::SocketOptions;
+use portolan_server::{
+    DesignatedResolver, DiscoveryStage, ListenAddr, ListenScheme, ListenerRouting,
+    ListenerSettings, RateLimiter, Stage, bind,
+};
 
 use crate::services::SharedServices;
 use crate::tls;

@@ -5,17 +5,13 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use portolan_config::ServerBlock;
 use portolan_corefile::location::ConfigLocation;
-use portolan_server::LocalLayer;
-use portolan_server::LookupLog;
-use portolan_server::StartupProgress;
+use portolan_server::{LocalLayer, LookupLog, StartupProgress};
 use portolan_table::LayerId;
 
-use super::next::PendingGeneration;
-use super::next::RetainedState;
+use super::next::{PendingGeneration, RetainedState};
 use super::source_set::SourceSet;
 use crate::services::SharedServices;
-use crate::source::RunningSource;
-use crate::source::SourceConfig;
+use crate::source::{RunningSource, SourceConfig};
 use crate::startup::AwaitedSources;
 
 /// The name sources of a server block and their table layers.

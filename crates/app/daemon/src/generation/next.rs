@@ -1,16 +1,13 @@
 //! A generation that has been built but is not served yet.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_console::ActiveBlock;
 use portolan_proto::Name;
 use portolan_publish::PlannedPublisher;
-use portolan_server::ListenAddr;
-use portolan_server::ListenerRouting;
+use portolan_server::{ListenAddr, ListenerRouting};
 use portolan_target::WanSettings;
 use portolan_telemetry::admin::AdminEndpoint;
 use portolan_telemetry::errors::ErrorReporter;

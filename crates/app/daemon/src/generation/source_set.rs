@@ -4,8 +4,7 @@ use std::collections::HashMap;
 
 use portolan_table::LayerId;
 
-use crate::source::RunningSource;
-use crate::source::SourceIdentity;
+use crate::source::{RunningSource, SourceIdentity};
 
 /// Sources in the order in which they were added, indexed by identity and by layer.
 #[derive(Default)]

@@ -3,9 +3,7 @@
 //! A misplaced secret can be a valid path or name. Then the configuration loads, and the log and
 //! the problems would quote it later.
 
-use std::sync::LazyLock;
-use std::sync::PoisonError;
-use std::sync::RwLock;
+use std::sync::{LazyLock, PoisonError, RwLock};
 
 use portolan_config::Secrets;
 

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use portolan_authority::active_zones::has_zones;
-use portolan_authority::zone::aliases;
-use portolan_authority::zone::rebase;
+use portolan_authority::zone::{aliases, rebase};
 use portolan_config::ServerBlock;
 use portolan_pool::SharedPool;
 use portolan_server::ResponseFilter;

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_config::ServerBlock;
-use portolan_config::ValidatedConfig;
+use portolan_config::{ServerBlock, ValidatedConfig};
 use portolan_server::TsigPolicy;
 use portolan_server::tsig::Tsig;
 use portolan_tsig::TsigKeyring;

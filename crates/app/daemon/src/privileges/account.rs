@@ -3,11 +3,7 @@
 use std::ffi::CString;
 
 use anyhow::Context as _;
-use nix::unistd::Gid;
-use nix::unistd::Group;
-use nix::unistd::Uid;
-use nix::unistd::User;
-use nix::unistd::getgrouplist;
+use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 
 /// A system user with its primary and supplementary groups.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,8 +6,7 @@
 
 use std::path::Path;
 
-use nix::unistd::Pid;
-use nix::unistd::getppid;
+use nix::unistd::{Pid, getppid};
 
 /// Returns whether a container runs only this process, apart from an init.
 pub(crate) fn is_main_process() -> bool {

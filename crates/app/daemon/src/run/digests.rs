@@ -1,8 +1,6 @@
 //! The configuration digests that detect changes, and the reload metrics.
 
-use prometheus::IntCounter;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
+use prometheus::{IntCounter, IntGaugeVec, Opts};
 
 /// The digests of the configurations that have been tried, used to detect changes on disk.
 #[derive(Default)]

@@ -4,13 +4,10 @@ use std::fs;
 use std::time::Duration;
 
 use nix::unistd::Uid;
-use portolan_files::STALE_MOUNT;
-use portolan_files::is_stale_mount;
-use portolan_files::stale_mount;
+use portolan_files::{STALE_MOUNT, is_stale_mount, stale_mount};
 use tokio::time::Instant;
 
-use super::Supervisor;
-use super::problems;
+use super::{Supervisor, problems};
 
 /// The time between two inspections, unless the configuration is slow to read.
 pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(2);

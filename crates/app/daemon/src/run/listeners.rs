@@ -3,11 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use portolan_server::ListenAddr;
-use portolan_server::ListenScheme;
-use portolan_server::Server;
-use portolan_telemetry::admin::AdminServer;
-use portolan_telemetry::admin::EndpointKind;
+use portolan_server::{ListenAddr, ListenScheme, Server};
+use portolan_telemetry::admin::{AdminServer, EndpointKind};
 
 /// The listeners that have been logged, so that a reload logs only those that it opens.
 #[derive(Debug, Default)]

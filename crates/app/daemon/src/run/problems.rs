@@ -4,11 +4,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use portolan_config::IgnoredDirective;
-use portolan_config::IgnoredExtent;
-use portolan_config::LoadedConfig;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_config::{IgnoredDirective, IgnoredExtent, LoadedConfig};
+use portolan_problems::{Problem, ProblemKind};
 
 use crate::load::LoadError;
 

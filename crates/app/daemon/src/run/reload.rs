@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use portolan_config::LoadedConfig;
 
-use super::Supervisor;
-use super::problems;
+use super::{Supervisor, problems};
 use crate::load::LoadError;
 use crate::process::warn;
 

@@ -3,11 +3,8 @@
 use portolan_docker::HostContext;
 use portolan_health::HealthProber;
 use portolan_pool::PoolRegistry;
-use portolan_table::LayerId;
-use portolan_table::LayerOptions;
-use portolan_table::SourceFeed;
-use portolan_table::WildcardDepth;
 use portolan_table::writer::BuilderHandle;
+use portolan_table::{LayerId, LayerOptions, SourceFeed, WildcardDepth};
 use portolan_telemetry::readiness_gate::ReadinessGate;
 use portolan_wan::WanMonitor;
 use tokio_util::sync::CancellationToken;

@@ -4,15 +4,11 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use portolan_config::ServerBlock;
-use portolan_config::SourcePosition;
+use portolan_config::{ServerBlock, SourcePosition};
 use portolan_console::SourceInspector;
 use portolan_publish::PublishInput;
-use portolan_server::LocalLayer;
-use portolan_server::LookupLog;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
-use portolan_table::PublisherElection;
+use portolan_server::{LocalLayer, LookupLog};
+use portolan_table::{DesiredState, LayerId, PublisherElection};
 use tokio::sync::watch;
 
 use super::context::SourceContext;

@@ -7,32 +7,22 @@ use std::sync::Arc;
 
 use portolan_cluster as cluster;
 use portolan_config as config;
-use portolan_config::Located;
-use portolan_config::ServerBlock;
-use portolan_config::SourcePosition;
-use portolan_console::SourceInspector;
-use portolan_console::derived;
+use portolan_config::{Located, ServerBlock, SourcePosition};
+use portolan_console::{SourceInspector, derived};
 use portolan_docker as docker;
-use portolan_docker::AddressReporter;
-use portolan_docker::AddressRequester;
 use portolan_docker::directive::DockerSettings;
+use portolan_docker::{AddressReporter, AddressRequester};
 use portolan_proto::Name;
 use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
-use portolan_table::LayerOptions;
-use portolan_table::SourceFeed;
-use portolan_table::WildcardDepth;
+use portolan_table::{DesiredState, LayerId, LayerOptions, SourceFeed, WildcardDepth};
 use prometheus::Registry;
 use tokio::sync::watch;
 
 use super::context::SourceContext;
-use super::directive::LoadProgress;
-use super::directive::SingleSourceDirective;
-use super::directive::SourceConfig;
-use super::directive::SourceHandles;
-use super::directive::StartFuture;
+use super::directive::{
+    LoadProgress, SingleSourceDirective, SourceConfig, SourceHandles, StartFuture,
+};
 use super::identity::SourceIdentity;
 use super::lookup;
 use super::publish_input::collecting_publishers;

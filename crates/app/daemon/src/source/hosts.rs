@@ -2,22 +2,16 @@
 
 use std::sync::Arc;
 
-use portolan_config::Located;
-use portolan_config::ServerBlock;
-use portolan_config::SourcePosition;
+use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_console::SourceInspector;
 use portolan_files as files;
 use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
-use portolan_table::LayerId;
-use portolan_table::WildcardDepth;
+use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::SourceContext;
-use super::directive::SingleSourceDirective;
-use super::directive::SourceConfig;
-use super::directive::SourceHandles;
-use super::directive::StartFuture;
+use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
 use super::identity::SourceIdentity;
 use super::lookup;
 use super::publish_input::collecting_publishers;

@@ -2,9 +2,7 @@
 
 use std::any::Any;
 use std::fmt::Debug;
-use std::hash::DefaultHasher;
-use std::hash::Hash;
-use std::hash::Hasher;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 /// The type-erased settings of a source. Sources with equal identities are interchangeable, so a

@@ -2,28 +2,17 @@
 
 use std::sync::Arc;
 
-use portolan_config::Located;
-use portolan_config::ServerBlock;
-use portolan_config::SourcePosition;
+use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_console::SourceInspector;
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_kubernetes::ClusterAccess;
-use portolan_kubernetes::K8sGateway;
-use portolan_kubernetes::KubernetesClients;
-use portolan_kubernetes::KubernetesSink;
-use portolan_kubernetes::PLUGIN;
+use portolan_kubernetes::{ClusterAccess, K8sGateway, KubernetesClients, KubernetesSink, PLUGIN};
 use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
-use portolan_table::LayerId;
-use portolan_table::WildcardDepth;
+use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::SourceContext;
-use super::directive::LoadProgress;
-use super::directive::SourceConfig;
-use super::directive::SourceDirective;
-use super::directive::SourceHandles;
-use super::directive::StartFuture;
+use super::directive::{LoadProgress, SourceConfig, SourceDirective, SourceHandles, StartFuture};
 use super::identity::SourceIdentity;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;

@@ -1,8 +1,7 @@
 //! The lookup settings that several directives share.
 
 use ipnet::IpNet;
-use portolan_server::ClientNetworks;
-use portolan_server::HostNetworks;
+use portolan_server::{ClientNetworks, HostNetworks};
 
 /// Translates `localise_queries`: the listed networks, or the host's if the list is empty. Returns
 /// `None` if the option is absent.

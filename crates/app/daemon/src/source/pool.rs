@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_config::ServerBlock;
-use portolan_config::SourcePosition;
+use portolan_config::{ServerBlock, SourcePosition};
 use portolan_console::SourceInspector;
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
@@ -11,17 +10,12 @@ use portolan_pool::PoolSink;
 use portolan_proto::Name;
 use portolan_publish::PublishInput;
 use portolan_server::LocalLayer;
-use portolan_table::LayerId;
-use portolan_table::WildcardDepth;
-use portolan_target::PoolDefinition;
-use portolan_target::SHORT_TTL;
+use portolan_table::{LayerId, WildcardDepth};
+use portolan_target::{PoolDefinition, SHORT_TTL};
 use tokio::sync::watch;
 
 use super::context::SourceContext;
-use super::directive::SingleSourceDirective;
-use super::directive::SourceConfig;
-use super::directive::SourceHandles;
-use super::directive::StartFuture;
+use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
 use super::identity::SourceIdentity;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;

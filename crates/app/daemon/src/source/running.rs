@@ -3,23 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_console::SourceInfo;
-use portolan_console::derived;
+use portolan_console::{SourceInfo, derived};
 use portolan_kubernetes::KubernetesHandle;
 use portolan_publish::PublishInput;
-use portolan_table::DesiredState;
-use portolan_table::LayerId;
-use portolan_table::PublisherElection;
 use portolan_table::writer::BuilderHandle;
+use portolan_table::{DesiredState, LayerId, PublisherElection};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::context::SourceContext;
-use super::context::SourceServices;
-use super::directive::LoadProgress;
-use super::directive::SourceConfig;
-use super::directive::SourceHandles;
+use super::context::{SourceContext, SourceServices};
+use super::directive::{LoadProgress, SourceConfig, SourceHandles};
 use super::identity::SourceIdentity;
 use crate::clusters::RunningMember;
 

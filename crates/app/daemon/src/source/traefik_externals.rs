@@ -2,32 +2,21 @@
 
 use std::sync::Arc;
 
-use portolan_config::Located;
-use portolan_config::ServerBlock;
-use portolan_config::SourcePosition;
+use portolan_config::{Located, ServerBlock, SourcePosition};
 use portolan_console::SourceInspector;
 use portolan_corefile::unknown_action::UnknownAction;
 use portolan_docker::AddressRequester;
-use portolan_files::traefik::PLUGIN;
-use portolan_files::traefik::TraefikExternals;
-use portolan_files::traefik::TraefikInputs;
-use portolan_files::traefik::TraefikMetrics;
-use portolan_files::traefik::TraefikTask;
-use portolan_files::traefik::process_variables;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_files::traefik::{
+    PLUGIN, TraefikExternals, TraefikInputs, TraefikMetrics, TraefikTask, process_variables,
+};
+use portolan_proto::{Name, Rtype};
 use portolan_publish::PublishInput;
-use portolan_server::LocalLayer;
-use portolan_server::LookupLog;
-use portolan_table::LayerId;
-use portolan_table::WildcardDepth;
+use portolan_server::{LocalLayer, LookupLog};
+use portolan_table::{LayerId, WildcardDepth};
 use prometheus::Registry;
 
 use super::context::SourceContext;
-use super::directive::SingleSourceDirective;
-use super::directive::SourceConfig;
-use super::directive::SourceHandles;
-use super::directive::StartFuture;
+use super::directive::{SingleSourceDirective, SourceConfig, SourceHandles, StartFuture};
 use super::identity::SourceIdentity;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;

@@ -1,7 +1,6 @@
 //! Decompression of RDATA, for copying a record into another message.
 
-use super::Record;
-use super::expand_name;
+use super::{Record, expand_name};
 use crate::Rtype;
 
 impl Record<'_> {

@@ -7,13 +7,9 @@
 //! Signed RRsets are never split: a partial one is useless, and clients that request signatures
 //! support EDNS.
 
-use super::Message;
-use super::Record;
-use super::Section;
 use super::compress::NameCompressor;
-use super::expand_name;
-use crate::HEADER_LEN;
-use crate::Rtype;
+use super::{Message, Record, Section, expand_name};
+use crate::{HEADER_LEN, Rtype};
 
 /// A summary of the records that were written within a size limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::Message;
-use super::Section;
-use crate::Name;
-use crate::Rtype;
+use super::{Message, Section};
+use crate::{Name, Rtype};
 
 /// The section, owner and type that identify an address RRset.
 type AddressSetKey = (Section, Name, Rtype);

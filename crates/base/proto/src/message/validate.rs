@@ -7,12 +7,9 @@
 
 use std::ops::Range;
 
-use super::MAX_POINTERS;
-use super::RecordSpan;
-use crate::HEADER_LEN;
-use crate::MAX_NAME;
-use crate::Rtype;
+use super::{MAX_POINTERS, RecordSpan};
 use crate::query::RawRecord;
+use crate::{HEADER_LEN, MAX_NAME, Rtype};
 
 /// Returns whether the owner of the record at `at` and the names in its RDATA are well-formed. Only
 /// types that may hold compressed names are inspected (RFC 3597 §4); the RDATA of other types has
@@ -127,9 +124,7 @@ const ADDRESS_TYPES: [Rtype; 2] = [Rtype::A, Rtype::AAAA];
 
 #[cfg(test)]
 mod tests {
-    use crate::HEADER_LEN;
-    use crate::Message;
-    use crate::Rtype;
+    use crate::{HEADER_LEN, Message, Rtype};
 
     /// The offset of the record in [`message`].
     const OWNER: u8 = 12 + 3 + 4;

@@ -1,14 +1,10 @@
 //! Proptest strategies for DNS messages.
 
-use hickory_proto::op;
-use hickory_proto::rr;
 use hickory_proto::rr::rdata::opt::EdnsOption;
+use hickory_proto::{op, rr};
 use portolan_proto::Name;
 use proptest::collection::vec;
-use proptest::prelude::Just;
-use proptest::prelude::Strategy;
-use proptest::prelude::any;
-use proptest::prelude::prop_oneof;
+use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
 /// Generates names of arbitrary octets, mostly short but up to the maximum label and name length.
 pub(crate) fn name() -> impl Strategy<Value = rr::Name> {
@@ -94,15 +90,7 @@ pub(crate) fn record() -> impl Strategy<Value = rr::Record> {
 
 /// Generates RDATA of common and of unknown types.
 fn rdata() -> impl Strategy<Value = rr::RData> {
-    use rr::rdata::A;
-    use rr::rdata::AAAA;
-    use rr::rdata::CNAME;
-    use rr::rdata::MX;
-    use rr::rdata::NS;
-    use rr::rdata::NULL;
-    use rr::rdata::PTR;
-    use rr::rdata::SOA;
-    use rr::rdata::TXT;
+    use rr::rdata::{A, AAAA, CNAME, MX, NS, NULL, PTR, SOA, TXT};
 
     prop_oneof![
         any::<[u8; 4]>().prop_map(|octets| rr::RData::A(A(octets.into()))),

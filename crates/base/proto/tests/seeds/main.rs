@@ -12,10 +12,8 @@ mod query;
 mod wire;
 
 use std::collections::BTreeMap;
-use std::env;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{env, fs, io};
 
 /// Seed files, as pairs of file name and content.
 type SeedFiles = Vec<(&'static str, Vec<u8>)>;

@@ -1,14 +1,7 @@
 //! Seeds for queries from clients.
 
 use super::SeedFiles;
-use super::wire::QNAME;
-use super::wire::header;
-use super::wire::name;
-use super::wire::opt;
-use super::wire::option;
-use super::wire::pointer;
-use super::wire::question;
-use super::wire::record;
+use super::wire::{QNAME, header, name, opt, option, pointer, question, record};
 
 pub(crate) fn all() -> SeedFiles {
     [without_opt(), with_opt(), unusual()].concat()

@@ -1,17 +1,11 @@
 //! Parsing and binding of the listen addresses of admin endpoints.
 
-use std::io::ErrorKind;
-use std::io::{self};
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::net::ToSocketAddrs as _;
+use std::io::{
+    ErrorKind, {self},
+};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
-use socket2::Domain;
-use socket2::Protocol;
-use socket2::Socket;
-use socket2::Type;
+use socket2::{Domain, Protocol, Socket, Type};
 use thiserror::Error;
 
 /// A resolved listen address. Endpoints with equal addresses share a listener.

@@ -1,10 +1,10 @@
 //! The accept loop of an admin listener, and the serving of its connections.
 
 use std::collections::VecDeque;
-use std::io::ErrorKind;
-use std::io::{self};
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::io::{
+    ErrorKind, {self},
+};
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -12,25 +12,17 @@ use axum::Router;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
-use hyper::service::Service as _;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
-use hyper_util::rt::TokioTimer;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use socket2::SockRef;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
-use tokio::net::UnixListener;
-use tokio::net::UnixStream;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time;
 use tokio_util::sync::CancellationToken;
-use tracing::debug;
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::CLOSE_GRACE;
 use super::streams::StreamLimiter;

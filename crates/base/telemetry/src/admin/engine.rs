@@ -1,11 +1,11 @@
 //! The dedicated thread and runtime of the admin server.
 
 use std::io;
-use std::thread::JoinHandle;
-use std::thread::{self};
+use std::thread::{
+    JoinHandle, {self},
+};
 
-use tokio::runtime::Builder;
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle};
 use tokio::time;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

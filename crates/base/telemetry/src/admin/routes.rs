@@ -5,41 +5,24 @@
 
 use std::collections::BTreeSet;
 
-use axum::Extension;
-use axum::Router;
 use axum::extract::RawQuery;
-use axum::http::HeaderMap;
-use axum::http::StatusCode;
-use axum::http::Uri;
-use axum::http::header::CONTENT_TYPE;
-use axum::http::header::ORIGIN;
-use axum::response::IntoResponse as _;
-use axum::response::Response;
-use axum::routing::MethodRouter;
-use axum::routing::get;
-use axum::routing::post;
+use axum::http::header::{CONTENT_TYPE, ORIGIN};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{MethodRouter, get, post};
+use axum::{Extension, Router};
 use tower_http::compression::CompressionLayer;
 use tracing::error;
 
-use super::AdminResponse;
-use super::AdminRoute;
-use super::AdminServices;
-use super::EndpointKind;
-use super::RouteAccess;
-use super::RouteMethod;
-use super::access::AccessDenied;
-use super::access::AccessPolicy;
-use super::access::SECURITY_HEADERS;
-use super::connection::ClientLocation;
-use super::connection::ConnectionInfo;
-use super::route::AdminRequest;
-use super::route::is_api;
-use super::route::problem;
+use super::access::{AccessDenied, AccessPolicy, SECURITY_HEADERS};
+use super::connection::{ClientLocation, ConnectionInfo};
+use super::route::{AdminRequest, is_api, problem};
 use super::streams::StreamLimiter;
-use crate::metrics::MetricsRegistry;
-use crate::metrics::{self};
-use crate::readiness::Readiness;
-use crate::readiness::ReadinessStatus;
+use super::{AdminResponse, AdminRoute, AdminServices, EndpointKind, RouteAccess, RouteMethod};
+use crate::metrics::{
+    MetricsRegistry, {self},
+};
+use crate::readiness::{Readiness, ReadinessStatus};
 
 /// Builds the router for a listener that offers `serves`. Other paths get 404, and other
 /// methods 405.

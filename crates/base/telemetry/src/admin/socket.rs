@@ -6,8 +6,7 @@
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::SocketAddr;
-use std::os::unix::net::UnixListener;
+use std::os::unix::net::{SocketAddr, UnixListener};
 
 /// The prefix of the server's abstract socket names.
 pub const SOCKET_PREFIX: &str = "portolan/";

@@ -2,27 +2,20 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use axum::http::HeaderName;
-use axum::http::HeaderValue;
-use axum::http::StatusCode;
 use axum::http::header::RETRY_AFTER;
-use axum::response::IntoResponse as _;
-use axum::response::Response;
-use axum::response::sse::KeepAlive;
-use axum::response::sse::Sse;
-use axum::response::sse::{self};
+use axum::http::{HeaderName, HeaderValue, StatusCode};
+use axum::response::sse::{
+    KeepAlive, Sse, {self},
+};
+use axum::response::{IntoResponse as _, Response};
 use futures_util::stream;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::route::StreamEvent;
-use super::route::problem;
+use super::route::{StreamEvent, problem};
 
 /// One connection's handle to the listener-wide limit on event streams.
 #[derive(Clone, Debug)]

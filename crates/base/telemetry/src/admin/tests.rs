@@ -1,22 +1,16 @@
 //! Black-box tests of the admin endpoints over HTTP.
 
-use std::io::ErrorKind;
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::mpsc;
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
-use super::connection::ClientLocation;
-use super::connection::HEADER_TIMEOUT;
-use super::connection::MAX_CONNECTIONS;
+use super::connection::{ClientLocation, HEADER_TIMEOUT, MAX_CONNECTIONS};
 use super::*;
 use crate::log::DroppedLineCounter;
 use crate::metrics::BuildInfo;
@@ -98,8 +92,7 @@ fn local_programs_can_use_the_unix_socket() {
     assert!(names[1] == other || names[0].contains('.'), "{names:?}");
     for name in names {
         use std::os::linux::net::SocketAddrExt as _;
-        use std::os::unix::net::SocketAddr;
-        use std::os::unix::net::UnixStream;
+        use std::os::unix::net::{SocketAddr, UnixStream};
         let address = SocketAddr::from_abstract_name(name).expect("a name");
         let mut stream = UnixStream::connect_addr(&address).expect("a server");
         stream

@@ -6,16 +6,9 @@ use std::time::Instant;
 use tokio::sync::Notify;
 use tokio::time;
 use tokio_util::sync::CancellationToken;
-use tracing::debug;
-use tracing::error;
-use tracing::info;
-use tracing::warn;
+use tracing::{debug, error, info, warn};
 
-use super::ConsolidateRule;
-use super::ErrorConsolidator;
-use super::ErrorLogLevel;
-use super::ErrorLogLine;
-use super::QueryFailure;
+use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLevel, ErrorLogLine, QueryFailure};
 
 /// A thread-safe logger of failed queries that consolidates similar errors.
 #[derive(Debug, Default)]

@@ -8,14 +8,10 @@ use std::io::Write as _;
 use std::time::SystemTime;
 
 use serde_json::Value;
-use tracing::Event;
-use tracing::Level;
-use tracing::field::Field;
-use tracing::field::Visit;
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level};
 
-use super::value::VALUE_BYTES;
-use super::value::debug_text;
-use super::value::truncate;
+use super::value::{VALUE_BYTES, debug_text, truncate};
 
 /// A `tracing` visitor that appends an event's fields to a JSON object.
 struct JsonFieldVisitor<'a> {

@@ -1,19 +1,13 @@
 //! The `tracing` layer that turns events into queued lines.
 
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-use tracing::Event;
-use tracing::Level;
-use tracing::Subscriber;
-use tracing_subscriber::layer::Context;
-use tracing_subscriber::layer::Layer;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::layer::{Context, Layer};
 
-use super::LogFormat;
-use super::json;
 use super::queue::LogQueue;
-use super::text;
+use super::{LogFormat, json, text};
 
 static REDACTOR: OnceLock<fn(&str) -> String> = OnceLock::new();
 

@@ -5,20 +5,13 @@
 //! further lines are dropped and counted. If a write fails (a closed pipe, a full disk), its lines
 //! are dropped and counted. Only the writer thread ever blocks on standard output.
 
-use std::fmt;
-use std::io::ErrorKind;
-use std::io::Write;
-use std::io::{self};
-use std::mem;
-use std::sync::Arc;
-use std::sync::Condvar;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::thread;
+use std::io::{
+    ErrorKind, Write, {self},
+};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use std::{fmt, mem, thread};
 
 /// A bounded queue of log lines, drained by a writer thread.
 pub(super) struct LogQueue {
@@ -215,9 +208,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 #[cfg(test)]
 mod tests {
     use std::fs::OpenOptions;
-    use std::io::PipeReader;
-    use std::io::Read as _;
-    use std::io::pipe;
+    use std::io::{PipeReader, Read as _, pipe};
     use std::time::Instant;
 
     use super::*;

@@ -1,15 +1,12 @@
 //! Capturing of log output for tests.
 
-use std::io::Write;
-use std::io::{self};
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
+use std::io::{
+    Write, {self},
+};
+use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::LogConfig;
-use super::LogGuard;
 use super::queue::LogQueue;
-use super::subscriber;
+use super::{LogConfig, LogGuard, subscriber};
 
 /// An in-memory log sink that tests can read.
 #[derive(Clone, Default)]

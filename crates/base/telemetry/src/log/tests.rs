@@ -3,17 +3,10 @@
 use std::io;
 use std::time::Instant;
 
-use serde_json::Value;
-use serde_json::json;
-use tracing::debug;
-use tracing::error;
-use tracing::info;
-use tracing::trace;
-use tracing::warn;
+use serde_json::{Value, json};
+use tracing::{debug, error, info, trace, warn};
 
-use super::testing::MemorySink;
-use super::testing::capture;
-use super::testing::with_log;
+use super::testing::{MemorySink, capture, with_log};
 use super::*;
 
 #[test]

@@ -4,19 +4,15 @@
 //! other fields follow the text. Control characters are escaped, so that a name from the network
 //! cannot forge a line or send commands to a terminal.
 
-use std::fmt::Write as _;
-use std::fmt::{self};
+use std::fmt::{
+    Write as _, {self},
+};
 
-use tracing::Event;
-use tracing::Level;
-use tracing::field::Field;
-use tracing::field::Visit;
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level};
 
-use super::BANNER_TARGET;
-use super::QUERY_TARGET;
-use super::value::VALUE_BYTES;
-use super::value::debug_text;
-use super::value::truncate;
+use super::value::{VALUE_BYTES, debug_text, truncate};
+use super::{BANNER_TARGET, QUERY_TARGET};
 
 /// A `tracing` visitor that collects the parts of a text log line.
 #[derive(Default)]

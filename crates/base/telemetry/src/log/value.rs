@@ -1,7 +1,8 @@
 //! Length limits for the field values of log lines.
 
-use std::fmt::Write as _;
-use std::fmt::{self};
+use std::fmt::{
+    Write as _, {self},
+};
 
 /// A `fmt::Write` adapter that accepts a limited number of bytes and drops the rest.
 pub(super) struct TruncatingWriter<'a> {

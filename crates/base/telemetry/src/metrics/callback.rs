@@ -3,13 +3,8 @@
 use std::collections::HashMap;
 use std::fmt;
 
-use prometheus::core::Collector;
-use prometheus::core::Desc;
-use prometheus::proto::Counter;
-use prometheus::proto::Gauge;
-use prometheus::proto::Metric;
-use prometheus::proto::MetricFamily;
-use prometheus::proto::MetricType;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::{Counter, Gauge, Metric, MetricFamily, MetricType};
 
 /// A Prometheus metric whose single sample comes from a callback at each scrape, for values that
 /// are counted elsewhere.
@@ -95,11 +90,9 @@ pub(super) fn family(desc: &Desc, kind: MetricType, value: f64) -> MetricFamily 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::AtomicU32;
-    use std::sync::atomic::Ordering;
+    use std::sync::atomic::{AtomicU32, Ordering};
 
-    use prometheus::Registry;
-    use prometheus::TextEncoder;
+    use prometheus::{Registry, TextEncoder};
 
     use super::*;
 

@@ -1,10 +1,8 @@
 //! Exports the problem registry as `portolan_problems`.
 
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::core::Collector;
-use prometheus::core::Desc;
+use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
+use prometheus::{IntGaugeVec, Opts};
 
 /// A Prometheus collector that counts the current problems by code at each scrape.
 ///

@@ -6,15 +6,11 @@
 
 use std::fs;
 
-use prometheus::core::Collector;
-use prometheus::core::Desc;
-use prometheus::proto::MetricFamily;
-use prometheus::proto::MetricType;
-use rustix::param::clock_ticks_per_second;
-use rustix::param::page_size;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::{MetricFamily, MetricType};
+use rustix::param::{clock_ticks_per_second, page_size};
 
-use super::callback::desc;
-use super::callback::family;
+use super::callback::{desc, family};
 use super::float;
 
 /// A Prometheus collector for the `process_*` metrics.

@@ -6,9 +6,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::*;
-use crate::log::LogConfig;
-use crate::log::LogFormat;
 use crate::log::testing::capture;
+use crate::log::{LogConfig, LogFormat};
 
 #[test]
 fn the_default_line_is_the_one_of_coredns() {

@@ -1,8 +1,7 @@
 use portolan_proto::Name;
 
 use super::*;
-use crate::RejectedRequest;
-use crate::TsigKeyring;
+use crate::{RejectedRequest, TsigKeyring};
 
 const NOW: u64 = 1_766_000_000;
 

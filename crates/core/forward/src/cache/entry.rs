@@ -1,17 +1,13 @@
 //! A single entry of the response cache.
 
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use portolan_proto::Message;
 
-use super::PrefetchConfig;
-use super::ResponseKind;
 use super::key::CacheKey;
 use super::memory::EntryMemoryGuard;
+use super::{PrefetchConfig, ResponseKind};
 use crate::metrics::StoreMetrics;
 
 /// A cached response with its lifetime and usage statistics.

@@ -1,7 +1,6 @@
 //! The key under which a response is cached.
 
-use portolan_proto::MAX_NAME;
-use portolan_proto::Rtype;
+use portolan_proto::{MAX_NAME, Rtype};
 
 use crate::Question;
 

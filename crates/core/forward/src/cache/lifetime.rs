@@ -1,12 +1,6 @@
 //! Decides whether a response is cacheable, as which kind, and for how long.
 
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Record;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Flags, Message, Name, Rcode, Record, Rtype, Section};
 
 use crate::Question;
 

@@ -1,7 +1,6 @@
 //! The selection of cache entries to flush.
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 
 /// A selector for the cache entries to flush.
 #[derive(Clone, Debug, PartialEq, Eq)]

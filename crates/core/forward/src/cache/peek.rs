@@ -4,13 +4,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::CacheHit;
-use super::ResponseCache;
 use super::entry::CacheEntry;
 use super::lifetime::ResponseKind;
 use super::store::CacheStore;
-use crate::ForwardAnswer;
-use crate::Question;
+use super::{CacheHit, ResponseCache};
+use crate::{ForwardAnswer, Question};
 
 /// The answer that the cache would serve for a question, as found by inspecting it.
 #[derive(Debug)]

@@ -2,25 +2,15 @@
 
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::IgnoredExtent;
+use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
 use portolan_corefile::duration::SignedDuration;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
-use portolan_corefile::words::ArgumentCursor;
-use portolan_corefile::words::parse_integer;
+use portolan_corefile::token::{RawDirective, Token};
+use portolan_corefile::words::{ArgumentCursor, parse_integer};
 
-use super::config::CacheConfig;
-use super::config::CacheStoreConfig;
-use super::config::PrefetchConfig;
-use super::config::ServeStaleConfig;
-use super::config::StaleMode;
+use super::config::{CacheConfig, CacheStoreConfig, PrefetchConfig, ServeStaleConfig, StaleMode};
 
 /// The syntax of `cache`.
 pub const FORM: DirectiveForm = DirectiveForm::new("cache [TTL] [ZONES...]")

@@ -4,19 +4,13 @@
 //! before those that were, so that a million one-off names do not displace the few popular ones.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use quick_cache::DefaultHashBuilder;
-use quick_cache::Lifecycle;
-use quick_cache::OptionsBuilder;
-use quick_cache::Weighter;
-use quick_cache::sync;
+use quick_cache::{DefaultHashBuilder, Lifecycle, OptionsBuilder, Weighter, sync};
 
-use super::CacheEntry;
-use super::FlushSelector;
 use super::config::StoreLimits;
 use super::key::CacheKey;
+use super::{CacheEntry, FlushSelector};
 use crate::metrics::StoreMetrics;
 
 /// A concurrent map of cache entries, bounded in both entry count and memory.

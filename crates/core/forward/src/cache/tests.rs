@@ -1,10 +1,5 @@
-use portolan_proto::Class;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_proto::{Class, Message, Query, Rcode, Rtype};
+use portolan_testkit::upstream::{ReceivedQuery, ReplyBuilder};
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;

@@ -6,23 +6,15 @@
 //! has no response after [`WATCH_DELAY`], is added to the epoll anyway.
 
 use std::hint::black_box;
-use std::os::fd::AsFd as _;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::time::Duration;
 
-use nix::poll::PollFd;
-use nix::poll::PollFlags;
-use nix::poll::PollTimeout;
-use nix::poll::poll;
-use nix::sys::epoll::EpollEvent;
-use nix::sys::epoll::EpollFlags;
-use nix::sys::epoll::EpollTimeout;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::epoll::{EpollEvent, EpollFlags, EpollTimeout};
 use tokio::time::Instant;
 
-use super::InlineForwarder;
-use super::InlineOutcome;
-use super::InlineRequest;
 use super::upstream::SentQueryRef;
+use super::{InlineForwarder, InlineOutcome, InlineRequest};
 
 impl<T: InlineRequest> InlineForwarder<T> {
     /// Blocks until `socket` or an upstream socket is readable, or a response is late.

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use slab::Slab;
 use tokio::time::Instant;
 
-use super::socket::IdleSocketRef;
-use super::socket::InlineSocket;
+use super::socket::{IdleSocketRef, InlineSocket};
 use crate::metrics::LocalUpstreamMetrics;
 use crate::upstream::Upstream;
 use crate::upstream::udp::idle::IdleSockets;

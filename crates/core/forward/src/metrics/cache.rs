@@ -1,14 +1,8 @@
 //! Metrics of the response caches.
 
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::IntGauge;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
-use super::counters;
-use super::register_family;
+use super::{counters, register_family};
 
 /// The metric families that all response caches share.
 pub(super) struct CacheFamilies {

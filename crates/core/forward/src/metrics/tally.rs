@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use portolan_proto::Rcode;
-use prometheus::Histogram;
-use prometheus::IntCounter;
-use prometheus::local::LocalHistogram;
-use prometheus::local::LocalIntCounter;
+use prometheus::local::{LocalHistogram, LocalIntCounter};
+use prometheus::{Histogram, IntCounter};
 
 use super::UpstreamMetrics;
 
@@ -101,9 +99,7 @@ impl LocalUpstreamMetrics {
 
 #[cfg(test)]
 mod tests {
-    use prometheus::Encoder as _;
-    use prometheus::Registry;
-    use prometheus::TextEncoder;
+    use prometheus::{Encoder as _, Registry, TextEncoder};
 
     use super::*;
     use crate::ForwardFamilies;

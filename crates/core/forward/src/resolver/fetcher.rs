@@ -1,35 +1,20 @@
 //! Queries upstreams and stores their answers in the cache.
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Qname;
+use portolan_proto::{Flags, Message, Qname};
 use tokio::sync::SemaphorePermit;
 
-use super::in_flight::FetchResult;
-use super::in_flight::InFlightQueries;
+use super::in_flight::{FetchResult, InFlightQueries};
 use super::loop_timer::LoopCheckTimer;
-use super::loops::CLIENT_CHECK_DELAY;
-use super::loops::LoopDetector;
-use super::loops::QueryOrigin;
-use super::loops::UPSTREAM_CHECK_DELAY;
-use crate::ForwardAnswer;
-use crate::ForwardContext;
-use crate::ForwardError;
-use crate::ForwardStanza;
-use crate::Question;
-use crate::ResponseCache;
-use crate::StaleMode;
-use crate::TOTAL_BUDGET;
-use crate::Transport;
-use crate::cache::CacheEntry;
-use crate::cache::ResponseKind;
-use crate::special_use;
+use super::loops::{CLIENT_CHECK_DELAY, LoopDetector, QueryOrigin, UPSTREAM_CHECK_DELAY};
+use crate::cache::{CacheEntry, ResponseKind};
 use crate::stanza::race::LateAnswerHandler;
+use crate::{
+    ForwardAnswer, ForwardContext, ForwardError, ForwardStanza, Question, ResponseCache, StaleMode,
+    TOTAL_BUDGET, Transport, special_use,
+};
 
 /// The default time to wait for upstreams when a stale answer is available (RFC 8767 §5: the client
 /// response timer).

@@ -10,28 +10,20 @@
 
 use std::fmt;
 use std::hash::BuildHasher as _;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use foldhash::quality::RandomState;
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
-use futures_util::future::Shared;
-use futures_util::future::WeakShared;
+use futures_util::future::{BoxFuture, Shared, WeakShared};
 use hashbrown::HashTable;
 use slab::Slab;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::ForwardAnswer;
-use crate::ForwardError;
-use crate::Question;
-use crate::Transport;
 use crate::resolver::loop_timer::LoopCheckTimer;
+use crate::{ForwardAnswer, ForwardError, Question, Transport};
 
 /// The result of querying the upstreams.
 pub(crate) type FetchResult = Result<ForwardAnswer, ForwardError>;
@@ -405,8 +397,7 @@ fn key(question: &Question) -> InFlightKey {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Class;
-    use portolan_proto::Rtype;
+    use portolan_proto::{Class, Rtype};
     use tokio::sync::oneshot;
 
     use super::*;

@@ -5,18 +5,13 @@ use std::time::Duration;
 
 use portolan_proto::Message;
 
-use super::fetcher::LateAnswerSink;
-use super::fetcher::UpstreamFetcher;
-use crate::ForwardAnswer;
-use crate::ForwardError;
-use crate::ForwardStanza;
-use crate::Question;
-use crate::question;
+use super::fetcher::{LateAnswerSink, UpstreamFetcher};
 use crate::question::DatagramMatch;
 use crate::resolver::in_flight::InFlightGuard;
 use crate::resolver::loop_timer::LoopCheckTimer;
 use crate::stanza::FirstAttempt;
 use crate::upstream::udp::StartedExchange;
+use crate::{ForwardAnswer, ForwardError, ForwardStanza, Question, question};
 
 /// The resolver's state for a query that an inline forwarder sends. The forwarder itself holds the
 /// question.

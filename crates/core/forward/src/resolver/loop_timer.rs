@@ -1,7 +1,6 @@
 //! The timer that triggers the forwarding loop check for a query in flight.
 
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;

@@ -18,27 +18,17 @@
 //! and a query that has looped fails immediately for [`HOLD_TIME`].
 
 use std::collections::HashMap;
-use std::hash::BuildHasher as _;
-use std::hash::RandomState;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use portolan_proto::MAX_NAME;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rtype;
+use portolan_proto::{MAX_NAME, Name, Qname, Rtype};
 use tokio::sync::Notify;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
 use crate::Question;
 use crate::upstream::Upstream;

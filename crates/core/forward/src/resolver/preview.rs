@@ -3,12 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::Resolver;
-use super::UpstreamFetcher;
 use super::loops::LoopDetector;
-use crate::PeekedAnswer;
-use crate::Question;
-use crate::UpstreamStatus;
+use super::{Resolver, UpstreamFetcher};
+use crate::{PeekedAnswer, Question, UpstreamStatus};
 
 /// The stanza and upstreams that a query would be forwarded to right now.
 #[derive(Clone, Debug)]

@@ -13,12 +13,10 @@
 //! loss every one is needed. The balance may therefore be negative.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicI32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The number of queries that earn one hedge, which allows a rate of 5 %.
 const QUERIES_PER_HEDGE: i32 = 20;

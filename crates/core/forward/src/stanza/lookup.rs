@@ -1,29 +1,21 @@
 //! Resolution of upstreams that are configured by host name.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use portolan_proto::Class;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, Message, Name, Rtype, Section};
 use tokio::time::Instant;
 
 use crate::Question;
 use crate::sockets::SocketRegistry;
-use crate::upstream::Upstream;
 use crate::upstream::error::ExchangeError;
 use crate::upstream::exchange::UpstreamEndpoints;
-use crate::upstream::udp;
 use crate::upstream::udp::UdpOptions;
 use crate::upstream::udp::pool::UdpSocketPool;
+use crate::upstream::{Upstream, udp};
 
 /// The timeout for one server.
 const TIMEOUT: Duration = Duration::from_secs(2);

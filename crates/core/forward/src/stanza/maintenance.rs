@@ -2,27 +2,20 @@
 //! to date.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
-use portolan_proto::Qname;
+use portolan_proto::{Name, Qname};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
-use super::ForwardStanza;
 use super::lookup::BootstrapServers;
-use super::monitor;
-use super::origin::UpstreamSource;
-use super::origin::targets;
+use super::origin::{UpstreamSource, targets};
 use super::resolv_conf::CHECK_INTERVAL;
-use super::upstreams;
 use super::upstreams::UpstreamSet;
+use super::{ForwardStanza, monitor, upstreams};
 use crate::special_use;
 use crate::upstream::Upstream;
 
@@ -228,8 +221,7 @@ fn lookup_upstreams(block: &[Weak<ForwardStanza>], name: &Name) -> Vec<Vec<Arc<U
 
 #[cfg(test)]
 mod tests {
-    use std::net::IpAddr;
-    use std::net::SocketAddr;
+    use std::net::{IpAddr, SocketAddr};
 
     use portolan_testkit::upstream::FakeUpstream;
     use prometheus::Registry;
@@ -237,11 +229,8 @@ mod tests {
     use tokio_util::task::TaskTracker;
 
     use super::*;
-    use crate::ForwardConfig;
-    use crate::ForwardContext;
-    use crate::ForwardFamilies;
-    use crate::UpstreamConfig;
     use crate::stanza::lookup::addresses;
+    use crate::{ForwardConfig, ForwardContext, ForwardFamilies, UpstreamConfig};
 
     /// The system resolves this name to 127.0.0.1 without a query, like one in `/etc/hosts`.
     const SYSTEM_NAME: &str = "127.1";

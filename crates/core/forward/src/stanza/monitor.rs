@@ -3,24 +3,21 @@
 //! Queries only record their failures and wake the task, so they never touch the registry.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::Weak;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use tokio::sync::Notify;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::ForwardStanza;
 use super::resolv_conf::CHECK_INTERVAL;
-use crate::problems::UpstreamOutage;
-use crate::problems::{self};
+use crate::problems::{
+    UpstreamOutage, {self},
+};
 use crate::upstream::Upstream;
 
 /// The time between two inspections while something fails.

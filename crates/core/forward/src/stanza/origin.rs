@@ -1,8 +1,6 @@
 //! The sources of a stanza's upstream addresses: fixed addresses, host names and files.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::SocketAddrV6;
+use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,19 +12,13 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::EncryptedTransport;
-use crate::ForwardConfig;
-use crate::StanzaBuildError;
-use crate::UpstreamConfig;
-use crate::problems;
 use crate::problems::UpstreamOutage;
 use crate::stanza::lookup;
 use crate::stanza::lookup::BootstrapServers;
 use crate::stanza::resolv_conf::ResolvConfFile;
-use crate::upstream::target::TlsPeer;
-use crate::upstream::target::UpstreamEncryption;
-use crate::upstream::target::UpstreamTarget;
+use crate::upstream::target::{TlsPeer, UpstreamEncryption, UpstreamTarget};
 use crate::upstream::tls::TlsConnectors;
+use crate::{EncryptedTransport, ForwardConfig, StanzaBuildError, UpstreamConfig, problems};
 
 /// One configured source of upstream addresses.
 #[derive(Debug)]
@@ -326,12 +318,10 @@ pub(crate) fn targets(origins: &[UpstreamSource]) -> Vec<UpstreamTarget> {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::AtomicU8;
-    use std::sync::atomic::Ordering;
+    use std::sync::atomic::{AtomicU8, Ordering};
 
     use portolan_proto::Rtype;
-    use portolan_testkit::upstream::FakeUpstream;
-    use portolan_testkit::upstream::ReplyBuilder;
+    use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
     use super::*;
 

@@ -10,9 +10,8 @@ use rand::Rng;
 use rand::seq::SliceRandom as _;
 use smallvec::SmallVec;
 
-use crate::MAX_UPSTREAMS;
-use crate::SelectionPolicy;
 use crate::upstream::health::HealthState;
+use crate::{MAX_UPSTREAMS, SelectionPolicy};
 
 /// Maximum number of times that one query is sent to one upstream over one transport (RFC 9520
 /// §3.1).
@@ -202,14 +201,10 @@ pub(crate) const EXPLORE_EVERY: usize = 32;
 
 #[cfg(test)]
 mod tests {
-    use rand::RngExt as _;
-    use rand::SeedableRng as _;
     use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
 
-    use super::HealthState::Down;
-    use super::HealthState::Failing;
-    use super::HealthState::Good;
-    use super::HealthState::Suspect;
+    use super::HealthState::{Down, Failing, Good, Suspect};
     use super::*;
     use crate::upstream::hedge_delay::HedgeDelay;
     use crate::upstream::round_trip::RttEstimate;

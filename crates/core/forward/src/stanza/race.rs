@@ -18,31 +18,19 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use portolan_proto::Message;
-use portolan_proto::Rcode;
+use portolan_proto::{Message, Rcode};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
-use crate::ForwardAnswer;
-use crate::ForwardContext;
-use crate::ForwardError;
-use crate::Question;
-use crate::Transport;
-use crate::stanza::hedge::HedgeBudget;
-use crate::stanza::hedge::LOSS_GRACE;
-use crate::stanza::policy::AttemptPlan;
-use crate::stanza::policy::MAX_SENDS;
-use crate::stanza::policy::PlannedAttempt;
+use crate::stanza::hedge::{HedgeBudget, LOSS_GRACE};
+use crate::stanza::policy::{AttemptPlan, MAX_SENDS, PlannedAttempt};
 use crate::upstream::Upstream;
-use crate::upstream::error::ExchangeError;
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
 use crate::upstream::exchange::is_usable_rcode;
-use crate::upstream::hedge_delay::HedgeDelay;
-use crate::upstream::hedge_delay::overdue;
+use crate::upstream::hedge_delay::{HedgeDelay, overdue};
 use crate::upstream::transports::SendOptions;
 use crate::upstream::udp::StartedExchange;
+use crate::{ForwardAnswer, ForwardContext, ForwardError, Question, Transport};
 
 /// The total time that a query waits for upstreams, across all attempts. The client gets a response
 /// within 3 s, well before a stub resolver gives up after 5 s.

@@ -3,12 +3,8 @@
 mod property;
 mod upstream;
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::IgnoredExtent;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
+use portolan_corefile::form::{ArgumentFallback, ArgumentForm, DirectiveForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
@@ -17,9 +13,7 @@ use portolan_corefile::zone::parse_zones;
 use portolan_proto::Name;
 pub use property::read_allow_from;
 
-use crate::config::ForwardConfig;
-use crate::config::MAX_UPSTREAMS;
-use crate::config::UpstreamConfig;
+use crate::config::{ForwardConfig, MAX_UPSTREAMS, UpstreamConfig};
 
 /// The syntax of `forward`.
 pub const FORM: DirectiveForm = DirectiveForm::new("forward FROM TO...")

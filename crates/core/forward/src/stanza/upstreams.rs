@@ -68,11 +68,9 @@ mod tests {
     use tokio_util::task::TaskTracker;
 
     use super::*;
-    use crate::ForwardConfig;
-    use crate::ForwardContext;
-    use crate::ForwardFamilies;
     use crate::upstream::settings::UpstreamSettings;
     use crate::upstream::target::UpstreamTarget;
+    use crate::{ForwardConfig, ForwardContext, ForwardFamilies};
 
     #[test]
     fn private_names_go_only_to_private_upstreams() {

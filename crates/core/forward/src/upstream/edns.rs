@@ -10,12 +10,10 @@
 //! outage looks the same, and answers without signatures would outlast the outage in the caches of
 //! validating clients.
 
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
-use portolan_proto::Message;
-use portolan_proto::Rcode;
+use portolan_proto::{Message, Rcode};
 
 use crate::upstream::expiring_flag::ExpiringFlag;
 

@@ -1,9 +1,8 @@
 //! Errors from exchanges with an upstream.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use portolan_proto::Rcode;
 use tokio_rustls::rustls;

@@ -9,14 +9,11 @@
 //!   lost its own network and answers the control queries from its cache.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use portolan_proto::Message;
-use portolan_proto::Name;
+use portolan_proto::{Message, Name};
 use tokio::time::Instant;
 
 use crate::Question;

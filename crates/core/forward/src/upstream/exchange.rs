@@ -1,12 +1,8 @@
 //! Types and constants that all transports to an upstream share.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use portolan_proto::Message;
-use portolan_proto::Rcode;
+use portolan_proto::{Message, Rcode};
 
 /// The UDP payload size advertised to upstreams, in octets. It avoids fragmentation on any path
 /// (RFC 9715 §3).

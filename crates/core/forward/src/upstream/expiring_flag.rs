@@ -2,10 +2,8 @@
 //! upgraded.
 
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 /// The time for which a flag stays set.
 const LIFETIME: Duration = Duration::from_secs(900);

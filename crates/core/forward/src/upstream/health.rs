@@ -16,12 +16,9 @@
 //! upstream that stays down back off up to [`MAX_BACKOFF`], unless queries need it: a query that
 //! failed there, or had no other upstream, requests a probe as soon as the interval allows.
 
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 /// Minimum time between two probes.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);

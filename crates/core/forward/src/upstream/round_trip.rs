@@ -1,7 +1,6 @@
 //! Estimation of an upstream's round-trip time.
 
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// An estimate of an upstream's round-trip time and its variation.

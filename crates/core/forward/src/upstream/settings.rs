@@ -4,19 +4,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Class, Name, Rtype};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::DohMethod;
-use crate::ForwardConfig;
-use crate::ForwardContext;
-use crate::Question;
 use crate::sockets::SocketRegistry;
 use crate::upstream::stream::connections::ConnectionLimits;
+use crate::{DohMethod, ForwardConfig, ForwardContext, Question};
 
 /// The settings and handles that all upstreams of one stanza share.
 #[derive(Debug)]

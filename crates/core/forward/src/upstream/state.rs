@@ -1,14 +1,12 @@
 //! The status of an upstream, for the console and the API.
 
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::Upstream;
-use super::error::ExchangeError;
-use super::error::ExchangeErrorKind;
+use super::error::{ExchangeError, ExchangeErrorKind};
 use super::health::HealthState;
 use crate::Transport;
 use crate::problems::UpstreamOutage;

@@ -15,17 +15,13 @@ use tokio::time::Instant;
 use crate::Question;
 use crate::metrics::UpstreamMetrics;
 use crate::upstream::error::ExchangeError;
-use crate::upstream::exchange::ExchangeResponse;
-use crate::upstream::exchange::UpstreamEndpoints;
+use crate::upstream::exchange::{ExchangeResponse, UpstreamEndpoints};
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::stream::connections::ConnectionPool;
-use crate::upstream::stream::dial::TlsHandshaker;
-use crate::upstream::stream::dial::UpstreamDialer;
+use crate::upstream::stream::dial::{TlsHandshaker, UpstreamDialer};
 use crate::upstream::stream::https::HttpsTransport;
 use crate::upstream::stream::tcp::TcpTransport;
-use crate::upstream::target::TlsPeer;
-use crate::upstream::target::UpstreamEncryption;
-use crate::upstream::target::UpstreamTarget;
+use crate::upstream::target::{TlsPeer, UpstreamEncryption, UpstreamTarget};
 
 /// The connection-based transport to one upstream: TCP, TLS or HTTPS.
 #[derive(Debug)]

@@ -10,8 +10,7 @@ use portolan_client::IdentityPaths;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::Resumption;
 
-use crate::StanzaBuildError;
-use crate::UpstreamTlsConfig;
+use crate::{StanzaBuildError, UpstreamTlsConfig};
 
 /// The size of the TLS session cache, which allows several sessions for each upstream of a stanza.
 const SESSION_CACHE_SIZE: usize = 128;

@@ -7,34 +7,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Rcode;
+use portolan_proto::{Flags, Message, Rcode};
 use tokio::time::Instant;
 
-use crate::ForwardContext;
-use crate::Question;
-use crate::Transport;
 use crate::metrics::UpstreamMetrics;
 use crate::upstream::edns::EdnsSupport;
-use crate::upstream::error::ExchangeError;
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
-use crate::upstream::exchange::ExchangeResponse;
-use crate::upstream::exchange::UpstreamEndpoints;
-use crate::upstream::exchange::is_usable_rcode;
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
+use crate::upstream::exchange::{ExchangeResponse, UpstreamEndpoints, is_usable_rcode};
 use crate::upstream::expiring_flag::ExpiringFlag;
 use crate::upstream::hedge_delay::HedgeDelay;
-use crate::upstream::round_trip::RttEstimate;
-use crate::upstream::round_trip::RttEstimator;
+use crate::upstream::round_trip::{RttEstimate, RttEstimator};
 use crate::upstream::settings::UpstreamSettings;
 use crate::upstream::stream::StreamTransport;
 use crate::upstream::target::UpstreamTarget;
 use crate::upstream::udp;
-use crate::upstream::udp::StartedExchange;
-use crate::upstream::udp::UdpOptions;
-use crate::upstream::udp::pool::ConnectedSocket;
-use crate::upstream::udp::pool::UdpSocketPool;
+use crate::upstream::udp::pool::{ConnectedSocket, UdpSocketPool};
+use crate::upstream::udp::{StartedExchange, UdpOptions};
+use crate::{ForwardContext, Question, Transport};
 
 /// The TTL limit for an answer that lacks requested signatures only because it was fetched without
 /// EDNS.

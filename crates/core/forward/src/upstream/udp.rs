@@ -15,18 +15,11 @@ use portolan_proto::Rcode;
 use tokio::time::Instant;
 
 use crate::Question;
-use crate::question::DatagramMatch;
-use crate::question::UpstreamHop;
-use crate::question::response_rcode;
+use crate::question::{DatagramMatch, UpstreamHop, response_rcode};
 use crate::upstream::edns::is_refusal;
-use crate::upstream::error::ExchangeError;
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
-use crate::upstream::exchange::ExchangeResponse;
-use crate::upstream::exchange::UDP_PAYLOAD;
-use crate::upstream::udp::pool::AsyncUpstreamSocket;
-use crate::upstream::udp::pool::ConnectedSocket;
-use crate::upstream::udp::pool::UdpSocketPool;
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep};
+use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
+use crate::upstream::udp::pool::{AsyncUpstreamSocket, ConnectedSocket, UdpSocketPool};
 
 /// The options for sending one query over UDP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,36 +1,18 @@
 //! Tests of the cache together with upstreams.
 
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use portolan_forward::CacheConfig;
-use portolan_forward::FlushSelector;
-use portolan_forward::PrefetchConfig;
-use portolan_forward::Question;
-use portolan_forward::Resolver;
-use portolan_forward::ResponseCache;
-use portolan_forward::ServeStaleConfig;
-use portolan_forward::StaleMode;
-use portolan_forward::TOTAL_BUDGET;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_forward::{
+    CacheConfig, FlushSelector, PrefetchConfig, Question, Resolver, ResponseCache,
+    ServeStaleConfig, StaleMode, TOTAL_BUDGET,
+};
+use portolan_proto::{Ede, Flags, Name, Rcode, Rtype};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::CLIENT;
-use crate::support::ResolverFixture;
-use crate::support::config;
-use crate::support::eventually;
-use crate::support::question;
-use crate::support::question_with_type;
+use crate::support::{CLIENT, ResolverFixture, config, eventually, question, question_with_type};
 
 #[tokio::test(start_paused = true)]
 async fn the_second_query_is_answered_from_the_cache() {

@@ -4,16 +4,10 @@ use std::time::Duration;
 
 use portolan_forward::SelectionPolicy;
 use portolan_proto::Rcode;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::ResolverFixture;
-use crate::support::eventually;
-use crate::support::question;
-use crate::support::sleep_ms;
+use crate::support::{ResolverFixture, eventually, question, sleep_ms};
 
 #[tokio::test(start_paused = true)]
 async fn an_opt_that_is_refused_in_any_way_is_left_out() {

@@ -5,31 +5,18 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_forward::EncryptedTransport;
-use portolan_forward::ForwardConfig;
-use portolan_forward::ForwardStanza;
-use portolan_forward::SelectionPolicy;
-use portolan_forward::StanzaBuildError;
-use portolan_forward::UpstreamConfig;
-use portolan_forward::UpstreamTlsConfig;
-use portolan_proto::Ede;
-use portolan_proto::Rcode;
-use portolan_testkit::tls::CertificateValidity;
-use portolan_testkit::tls::PemIdentity;
-use portolan_testkit::tls::TestAuthority;
-use portolan_testkit::tls::TlsFront;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_forward::{
+    EncryptedTransport, ForwardConfig, ForwardStanza, SelectionPolicy, StanzaBuildError,
+    UpstreamConfig, UpstreamTlsConfig,
+};
+use portolan_proto::{Ede, Rcode};
+use portolan_testkit::tls::{CertificateValidity, PemIdentity, TestAuthority, TlsFront};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::support::ResolverFixture;
-use crate::support::context;
-use crate::support::eventually;
-use crate::support::question;
-use crate::support::sleep_ms;
+use crate::support::{ResolverFixture, context, eventually, question, sleep_ms};
 
 /// The TLS server name of the upstreams.
 const NAME: &str = "dns.example";

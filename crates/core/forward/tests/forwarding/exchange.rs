@@ -3,22 +3,12 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use portolan_forward::Question;
-use portolan_forward::Transport;
-use portolan_proto::Flags;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_forward::{Question, Transport};
+use portolan_proto::{Flags, Query, Rcode, Rtype};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::ResolverFixture;
-use crate::support::eventually;
-use crate::support::question;
-use crate::support::question_with_type;
-use crate::support::sleep_ms;
+use crate::support::{ResolverFixture, eventually, question, question_with_type, sleep_ms};
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_passes_through_with_its_flags() {

@@ -1,37 +1,20 @@
 //! Tests of forwarding to several upstreams: order, failover, health checks and multiple stanzas.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use portolan_forward::AllowFrom;
-use portolan_forward::ForwardConfig;
-use portolan_forward::ForwardStanza;
-use portolan_forward::MAX_UPSTREAMS;
-use portolan_forward::SelectionPolicy;
-use portolan_forward::StanzaBuildError;
-use portolan_forward::TOTAL_BUDGET;
-use portolan_forward::Transport;
-use portolan_forward::UpstreamConfig;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_forward::{
+    AllowFrom, ForwardConfig, ForwardStanza, MAX_UPSTREAMS, SelectionPolicy, StanzaBuildError,
+    TOTAL_BUDGET, Transport, UpstreamConfig,
+};
+use portolan_proto::{Ede, Flags, Qname, Rcode, Rtype};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::CLIENT;
-use crate::support::ResolverFixture;
-use crate::support::config;
-use crate::support::context;
-use crate::support::eventually;
-use crate::support::question;
-use crate::support::question_with_type;
-use crate::support::sleep_ms;
+use crate::support::{
+    CLIENT, ResolverFixture, config, context, eventually, question, question_with_type, sleep_ms,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {

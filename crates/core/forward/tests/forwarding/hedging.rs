@@ -2,26 +2,16 @@
 //! queries when they are healthy.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_forward::SelectionPolicy;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_proto::{Name, Rcode};
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::ResolverFixture;
-use crate::support::config;
-use crate::support::eventually;
-use crate::support::question;
-use crate::support::sleep_ms;
+use crate::support::{ResolverFixture, config, eventually, question, sleep_ms};
 
 #[tokio::test(start_paused = true)]
 async fn a_black_hole_delays_few_queries_and_loses_none() {

@@ -3,20 +3,15 @@
 use std::collections::HashMap;
 
 use futures_util::future::join_all;
-use portolan_forward::EncryptedTransport;
-use portolan_forward::ForwardConfig;
-use portolan_forward::UpstreamConfig;
+use portolan_forward::{EncryptedTransport, ForwardConfig, UpstreamConfig};
 use portolan_proto::Query;
 use portolan_testkit::tls::TlsFront;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::TaskTracker;
 
 use crate::encrypted::TlsFixture;
-use crate::support::ResolverFixture;
-use crate::support::question;
+use crate::support::{ResolverFixture, question};
 
 #[tokio::test(start_paused = true)]
 async fn the_age_header_is_subtracted_from_ttls() {

@@ -1,8 +1,7 @@
 //! Tests specific to inline forwarding. The other test modules also use the inline forwarder
 //! wherever it accepts the query.
 
-use std::collections::HashMap;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
@@ -10,26 +9,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_forward::CacheConfig;
-use portolan_forward::ForwardAnswer;
-use portolan_forward::InlineForwarder;
-use portolan_forward::InlineOutcome;
-use portolan_forward::Question;
-use portolan_forward::SelectionPolicy;
-use portolan_forward::Transport;
+use portolan_forward::{
+    CacheConfig, ForwardAnswer, InlineForwarder, InlineOutcome, Question, SelectionPolicy,
+    Transport,
+};
 use portolan_proto::Rcode;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReceivedQuery;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_testkit::upstream::{FakeUpstream, ReceivedQuery, ReplyBuilder, UpstreamAction};
 use tokio::time::Instant;
 
-use crate::support::CLIENT;
-use crate::support::InlineTask;
-use crate::support::ResolverFixture;
-use crate::support::config;
-use crate::support::eventually;
-use crate::support::question;
+use crate::support::{CLIENT, InlineTask, ResolverFixture, config, eventually, question};
 
 #[tokio::test(start_paused = true)]
 async fn a_simple_udp_query_is_answered_inline() {

@@ -2,19 +2,11 @@
 
 use std::sync::Arc;
 
-use portolan_forward::ForwardStanza;
-use portolan_forward::Resolver;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
+use portolan_forward::{ForwardStanza, Resolver};
+use portolan_proto::{Flags, Name, Rcode};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder};
 
-use crate::support::CLIENT;
-use crate::support::ResolverFixture;
-use crate::support::config;
-use crate::support::context;
-use crate::support::question;
+use crate::support::{CLIENT, ResolverFixture, config, context, question};
 
 /// Special-use names that are answered locally by default.
 const LOCAL_ONLY_NAMES: [&str; 4] = [

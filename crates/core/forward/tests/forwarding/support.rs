@@ -1,37 +1,19 @@
 //! Fixtures and helpers shared by the forwarding tests.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixDatagram;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::TryRecvError;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use portolan_forward::CacheConfig;
-use portolan_forward::CacheLabels;
-use portolan_forward::ForwardAnswer;
-use portolan_forward::ForwardConfig;
-use portolan_forward::ForwardContext;
-use portolan_forward::ForwardError;
-use portolan_forward::ForwardFamilies;
-use portolan_forward::ForwardStanza;
-use portolan_forward::InlineForwarder;
-use portolan_forward::InlineOutcome;
-use portolan_forward::InlineRequest;
-use portolan_forward::QueryOrigin;
-use portolan_forward::Question;
-use portolan_forward::Resolver;
-use portolan_forward::ResponseCache;
-use portolan_forward::SocketBudget;
-use portolan_forward::UpstreamConfig;
-use portolan_proto::Class;
-use portolan_proto::Rtype;
+use portolan_forward::{
+    CacheConfig, CacheLabels, ForwardAnswer, ForwardConfig, ForwardContext, ForwardError,
+    ForwardFamilies, ForwardStanza, InlineForwarder, InlineOutcome, InlineRequest, QueryOrigin,
+    Question, Resolver, ResponseCache, SocketBudget, UpstreamConfig,
+};
+use portolan_proto::{Class, Rtype};
 use portolan_testkit::upstream::FakeUpstream;
 use prometheus::Registry;
 use tokio::sync::oneshot;

@@ -8,19 +8,9 @@
 
 use std::sync::Arc;
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{DecodedReply, Flags, Message, Name, Qname, Query, Rcode, Rtype, Section};
 
-use super::RuntimeBlock;
-use super::ZoneRoutes;
-use super::route_query;
+use super::{RuntimeBlock, ZoneRoutes, route_query};
 use crate::DnsRequest;
 use crate::pipeline::aliases::covered_type;
 

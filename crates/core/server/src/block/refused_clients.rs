@@ -5,11 +5,9 @@
 //! clients, so only a few are logged per day.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Mutex;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portolan_forward::Resolver;
 use portolan_proto::Qname;

@@ -1,23 +1,15 @@
 //! Selection of the server block that handles a query.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Qname, Rtype};
 
-use crate::BlockHooks;
-use crate::DnsRequest;
-use crate::ListenerSettings;
-use crate::RuntimeBlock;
-use crate::block::ZoneRoutes;
 use crate::block::access::AccessRules;
-use crate::block::closest_route;
-use crate::block::route_query;
+use crate::block::{ZoneRoutes, closest_route, route_query};
 use crate::metrics::BlockMetrics;
 use crate::multisocket::SocketOptions;
+use crate::{BlockHooks, DnsRequest, ListenerSettings, RuntimeBlock};
 
 /// The zones of one listener with the server blocks that serve them, and the listener's settings.
 #[derive(Debug)]
@@ -128,12 +120,8 @@ mod tests {
     use portolan_proto::Query;
 
     use super::*;
-    use crate::BlockComponents;
-    use crate::Transport;
-    use crate::ViewConditions;
-    use crate::testing::block;
-    use crate::testing::name;
-    use crate::testing::query;
+    use crate::testing::{block, name, query};
+    use crate::{BlockComponents, Transport, ViewConditions};
 
     /// Returns the zone among `zones` that a query is routed to.
     fn routed_zone(zones: &[&str], qname: &str, qtype: Rtype) -> Option<String> {

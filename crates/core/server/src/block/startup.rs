@@ -4,16 +4,12 @@
 //! name whose source has not reported yet, clients would cache the denial for its TTL. So queries
 //! for unknown names wait briefly, and responses have short TTLs until all sources have loaded.
 
-use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicU8;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Message;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use portolan_proto::{HEADER_LEN, Message};
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// A shared handle to the initial loading progress of a server block's sources.

@@ -4,19 +4,10 @@ pub mod setup;
 
 use std::sync::Arc;
 
-use portolan_proto::Flags;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Name;
-use portolan_proto::Opcode;
-use portolan_proto::Query;
-use portolan_proto::Rtype;
-use portolan_tsig::RejectedRequest;
-use portolan_tsig::TsigKeyring;
-use portolan_tsig::TsigSigner;
-use portolan_tsig::unix_seconds;
+use portolan_proto::{Flags, HEADER_LEN, Name, Opcode, Query, Rtype};
+use portolan_tsig::{RejectedRequest, TsigKeyring, TsigSigner, unix_seconds};
 
-use self::setup::Tsig;
-use self::setup::TsigRequirement;
+use self::setup::{Tsig, TsigRequirement};
 
 /// The TSIG keys of a server block, and the messages that it requires to be signed. A block without
 /// a policy ignores signatures.

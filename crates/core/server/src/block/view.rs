@@ -2,11 +2,9 @@
 
 pub mod setup;
 
-use portolan_expression::Expression;
-use portolan_expression::ExpressionInput;
+use portolan_expression::{Expression, ExpressionInput};
 
-use crate::DnsRequest;
-use crate::Transport;
+use crate::{DnsRequest, Transport};
 
 /// The conditions that a query must all meet to be handled by a server block. An empty view matches
 /// every query.

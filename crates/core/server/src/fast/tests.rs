@@ -1,42 +1,23 @@
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::LazyLock;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::{Arc, LazyLock};
 
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_proto::Class;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::Rdata;
+use portolan_proto::{Class, Message, Query, Rdata};
 use portolan_table::RecordTable;
-use prometheus::Encoder as _;
-use prometheus::Registry;
-use prometheus::TextEncoder;
+use prometheus::{Encoder as _, Registry, TextEncoder};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::BlockHooks;
-use crate::Families;
-use crate::Transport;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
 use crate::pipeline::handle;
 use crate::pipeline::handle::HandleResult;
 use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::tests::TestComponent;
-use crate::pipeline::tests::parts;
-use crate::pipeline::tests::with_components;
-use crate::testing::a;
-use crate::testing::block;
-use crate::testing::cname;
-use crate::testing::layer;
-use crate::testing::name;
-use crate::testing::query_with;
-use crate::testing::received;
-use crate::testing::table;
+use crate::pipeline::tests::{TestComponent, parts, with_components};
+use crate::testing::{a, block, cname, layer, name, query_with, received, table};
+use crate::{BlockHooks, Families, Transport};
 
 proptest! {
     #[test]

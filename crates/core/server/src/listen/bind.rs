@@ -6,22 +6,15 @@ use std::fmt;
 use std::net::IpAddr;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 
-pub use self::resolve::ResolveError;
-pub use self::resolve::interface_index;
-pub use self::resolve::interfaces;
-pub use self::resolve::is_link_local;
-pub use self::resolve::listeners;
-pub use self::resolve::listeners_among;
+pub use self::resolve::{
+    ResolveError, interface_index, interfaces, is_link_local, listeners, listeners_among,
+};
 
 /// The syntax of the directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("bind ADDRESS|INTERFACE...")

@@ -8,37 +8,25 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use portolan_proto::Name;
-use portolan_proto::OPTION_PADDING;
-use portolan_proto::Query;
-use portolan_proto::Rtype;
-use portolan_proto::pad;
+use portolan_proto::{Name, OPTION_PADDING, Query, Rtype, pad};
 use portolan_zone::ZoneMap;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::sync::oneshot;
-use tokio::sync::watch;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::ClientLimits;
-use crate::ListenAddr;
-use crate::ListenerRouting;
-use crate::ListenerSettings;
 use crate::clock::now;
-use crate::listen::connections::BufferKind;
-use crate::listen::connections::BufferReservation;
-use crate::listen::connections::BufferedBytes;
-use crate::listen::connections::ConnectionQuota;
-use crate::listen::connections::ConnectionRegistry;
+use crate::listen::connections::{
+    BufferKind, BufferReservation, BufferedBytes, ConnectionQuota, ConnectionRegistry,
+};
 use crate::listen::handshakes;
 use crate::listen::handshakes::HandshakeLimiter;
 use crate::pipeline::handle;
 use crate::pipeline::handle::HandleResult;
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::queries::QueryRunner;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
+use crate::pipeline::received::{ReceivedMessage, ServerState};
+use crate::{ClientLimits, ListenAddr, ListenerRouting, ListenerSettings};
 
 /// The maximum time that a transfer request waits for the first version of its zone.
 const FIRST_VERSION_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,19 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use tokio_util::sync::CancellationToken;
 
-use crate::ClientLimits;
-use crate::Families;
-use crate::ListenAddr;
+use crate::{ClientLimits, Families, ListenAddr};
 
 /// The open connections of all listeners. Evicts connections to enforce the limits on count and
 /// memory.

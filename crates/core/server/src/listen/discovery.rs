@@ -2,31 +2,16 @@
 //! listeners over plain DNS.
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use portolan_certificates::ServerTls;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_proto::write_option;
+use portolan_proto::{
+    Class, DecodedReply, Flags, Name, Qname, Rcode, ReplyRecord, Rtype, Section, write_option,
+};
 
-use crate::DnsRequest;
-use crate::ListenAddr;
-use crate::ListenScheme;
-use crate::Stage;
-use crate::StageResult;
 use crate::listen::https::request::PATH;
-use crate::tls::ClientAuth;
-use crate::tls::DdrPolicy;
-use crate::tls::DdrSettings;
-use crate::tls::Tls;
+use crate::tls::{ClientAuth, DdrPolicy, DdrSettings, Tls};
+use crate::{DnsRequest, ListenAddr, ListenScheme, Stage, StageResult};
 
 /// A stage that answers DDR queries (RFC 9462): names in `resolver.arpa`, and `_dns.<name>` for the
 /// names of the encrypted listeners.

@@ -1,9 +1,7 @@
 //! Concurrency limits and the timeout for TLS and QUIC handshakes.
 
-use std::hash::BuildHasher as _;
-use std::hash::RandomState;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::{IpAddr, Ipv6Addr};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -77,12 +75,10 @@ const PERMIT_HOLD_TIME: Duration = Duration::from_millis(100);
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
-    use std::future::ready;
+    use std::future::{pending, ready};
     use std::sync::Arc;
 
-    use tokio::task::JoinSet;
-    use tokio::task::yield_now;
+    use tokio::task::{JoinSet, yield_now};
     use tokio::time::Instant;
 
     use super::*;

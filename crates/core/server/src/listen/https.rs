@@ -9,28 +9,20 @@ pub mod setup;
 
 use std::convert::Infallible;
 use std::future::poll_fn;
-use std::pin::Pin;
-use std::pin::pin;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::task::Poll;
-use std::task::ready;
-use std::time::Duration;
-use std::time::Instant;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, ready};
+use std::time::{Duration, Instant};
 
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto::Builder;
-use tokio::time::sleep;
-use tokio::time::sleep_until;
+use tokio::time::{sleep, sleep_until};
 use tokio_util::io::InspectReader;
 
 use self::activity::HttpActivity;
 use crate::clock::now;
-use crate::listen::connection::ByteStream;
-use crate::listen::connection::ClientConnection;
+use crate::listen::connection::{ByteStream, ClientConnection};
 
 /// An HTTP connection and the activity that determines its timeouts.
 struct HttpSession {

@@ -2,8 +2,7 @@
 
 use std::io;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 
 use crate::ListenAddr;
 

@@ -3,15 +3,13 @@
 mod header;
 pub mod setup;
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::LazyLock;
 
 use portolan_forward::AllowedClients;
 
 use self::header::ParsedProxyHeader;
-use self::setup::ProxyPolicy;
-use self::setup::TrustedProxies;
+use self::setup::{ProxyPolicy, TrustedProxies};
 use crate::Families;
 
 /// The result of checking the start of a connection or datagram for a PROXY protocol header.

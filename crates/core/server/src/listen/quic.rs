@@ -5,31 +5,22 @@ mod socket;
 mod stream;
 
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_problems::ProblemReporter;
-use quinn::Endpoint;
-use quinn::EndpointConfig;
-use quinn::Incoming;
-use quinn::ServerConfig;
-use quinn::TokioRuntime;
-use quinn::TransportConfig;
 use quinn::crypto::rustls::QuicServerConfig;
+use quinn::{Endpoint, EndpointConfig, Incoming, ServerConfig, TokioRuntime, TransportConfig};
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 use self::socket::ProxyAwareSocket;
 use self::stream::DoqErrorCode;
-use crate::ListenScheme;
-use crate::ListenerSettings;
-use crate::listen::connection::ClientConnection;
-use crate::listen::connection::ListenerContext;
+use crate::listen::connection::{ClientConnection, ListenerContext};
 use crate::listen::problems;
+use crate::{ListenScheme, ListenerSettings};
 
 /// Accepts QUIC connections until the listener is stopped.
 pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: Arc<UdpSocket>) {

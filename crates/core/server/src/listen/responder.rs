@@ -4,26 +4,19 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use portolan_table::RecordTable;
-use portolan_table::SnapshotGuard;
+use portolan_table::{RecordTable, SnapshotGuard};
 
-use crate::Families;
-use crate::ListenerRouting;
-use crate::Transport;
 use crate::clock::now;
-use crate::fast::FastPathContext;
-use crate::fast::FastPathResult;
-use crate::fast::MAX_PARSED_BATCH;
-use crate::fast::ParsedBatch;
-use crate::fast::WorkerScratch;
-use crate::fast::for_each_catching_panics;
+use crate::fast::{
+    FastPathContext, FastPathResult, MAX_PARSED_BATCH, ParsedBatch, WorkerScratch,
+    for_each_catching_panics,
+};
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
-use crate::pipeline::handle;
 use crate::pipeline::handle::HandleResult;
-use crate::pipeline::outcome;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
+use crate::pipeline::received::{ReceivedMessage, ServerState};
+use crate::pipeline::{handle, outcome};
+use crate::{Families, ListenerRouting, Transport};
 
 /// Answers messages as a UDP worker does, but without receiving or sending them. Used by
 /// benchmarks.

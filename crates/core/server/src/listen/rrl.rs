@@ -13,36 +13,23 @@ pub mod setup;
 
 use std::collections::HashSet;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::LazyLock;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
 
 use ipnet::IpNet;
 use portolan_corefile::position::Located;
 use portolan_forward::AllowedClients;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
-use portolan_proto::Flags;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::is_private;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_proto::{Flags, HEADER_LEN, Message, Name, Query, is_private};
 
 use self::accounts::RateAccounts;
 use self::category::ResponseCategory;
-use self::cookie::CookieSecret;
-use self::cookie::ResponseCookie;
+use self::cookie::{CookieSecret, ResponseCookie};
 use self::setup::RateLimits;
 use crate::Families;
-use crate::block::ZoneRoutes;
-use crate::block::route_query;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::response_params;
+use crate::block::{ZoneRoutes, route_query};
+use crate::pipeline::received::{ReceivedMessage, response_params};
 
 const RATE_LIMITED: ProblemKind = ProblemKind::info("rate_limited");
 

@@ -13,21 +13,15 @@ use std::time::Duration;
 use portolan_certificates::ServerTls;
 use portolan_problems::ProblemReporter;
 use tokio::io::AsyncReadExt as _;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
-use tokio::time::sleep;
-use tokio::time::timeout;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::server::Acceptor;
 
 use crate::ListenScheme;
-use crate::listen::connection::ByteStream;
-use crate::listen::connection::ClientConnection;
-use crate::listen::connection::ListenerContext;
-use crate::listen::handshakes;
-use crate::listen::https;
-use crate::listen::problems;
+use crate::listen::connection::{ByteStream, ClientConnection, ListenerContext};
 use crate::listen::proxyproto::ProxyCheck;
+use crate::listen::{handshakes, https, problems};
 
 /// Accepts TCP connections until the listener is stopped.
 pub(crate) async fn listen(listener: Arc<ListenerContext>, socket: std::net::TcpListener) {

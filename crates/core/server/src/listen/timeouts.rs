@@ -4,13 +4,11 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
-use portolan_corefile::words::ArgumentCursor;
-use portolan_corefile::words::parse_integer;
+use portolan_corefile::words::{ArgumentCursor, parse_integer};
 
 /// The syntax of the directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("timeouts").properties(&[

@@ -10,55 +10,37 @@ mod outbox;
 mod peer;
 mod remote;
 
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::AsFd as _;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use inbox::QueryDatagram;
-use inbox::ReceiveBatch;
+use inbox::{QueryDatagram, ReceiveBatch};
 use nix::errno::Errno;
-use nix::sys::socket::SockaddrIn;
-use nix::sys::socket::SockaddrIn6;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt;
+use nix::sys::socket::{SockaddrIn, SockaddrIn6, setsockopt, sockopt};
 use outbox::SendBatch;
 use peer::PeerAddr;
-use portolan_datagram::LocalAddress;
-use portolan_datagram::SendControl;
-use portolan_datagram::send_one;
-use portolan_forward::InlineForwarder;
-use portolan_forward::InlineOutcome;
-use portolan_forward::InlineRequest;
-use portolan_forward::Question;
-use portolan_forward::Resolver;
-use portolan_forward::UnfinishedQuery;
+use portolan_datagram::{LocalAddress, SendControl, send_one};
+use portolan_forward::{
+    InlineForwarder, InlineOutcome, InlineRequest, Question, Resolver, UnfinishedQuery,
+};
 use remote::RemoteQuery;
 use tokio_util::sync::CancellationToken;
 
-use crate::ListenerRouting;
-use crate::Transport;
 use crate::clock::now;
-use crate::fast::FastPathContext;
-use crate::fast::FastPathResult;
-use crate::fast::MAX_PARSED_BATCH;
-use crate::fast::ParsedBatch;
-use crate::fast::WorkerScratch;
-use crate::fast::for_each_catching_panics;
-use crate::listen::proxyproto::ProxyCheck;
-use crate::listen::proxyproto::has_header;
-use crate::pipeline::handle;
+use crate::fast::{
+    FastPathContext, FastPathResult, MAX_PARSED_BATCH, ParsedBatch, WorkerScratch,
+    for_each_catching_panics,
+};
+use crate::listen::proxyproto::{ProxyCheck, has_header};
 use crate::pipeline::handle::HandleResult;
-use crate::pipeline::outcome;
 use crate::pipeline::pending::PendingQuery;
-use crate::pipeline::queries::PendingGaugeGuard;
-use crate::pipeline::queries::QueryRunner;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
+use crate::pipeline::queries::{PendingGaugeGuard, QueryRunner};
+use crate::pipeline::received::{ReceivedMessage, ServerState};
+use crate::pipeline::{handle, outcome};
 use crate::proxyproto::TrustedProxies;
+use crate::{ListenerRouting, Transport};
 
 /// A thread's state for receiving and answering the queries on one UDP socket.
 pub(crate) struct UdpWorker {

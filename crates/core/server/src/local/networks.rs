@@ -4,21 +4,14 @@
 //! only one of them, or reaches it faster. So the client gets only the addresses in its own
 //! network, if the name has any there.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use ipnet::IpNet;
-use portolan_proto::DecodedReply;
-use portolan_proto::Rdata;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_proto::address_from_rdata;
+use portolan_proto::{
+    DecodedReply, Rdata, ReplyRecord, Rrset, RrsetRef, Rtype, Section, address_from_rdata,
+};
 
 /// The networks that are used to decide whether a client and an address are on the same network.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,8 @@
 //! Round-robin counters for the order of addresses in answers.
 
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use portolan_proto::Qname;
-use portolan_proto::Rtype;
+use portolan_proto::{Qname, Rtype};
 
 /// Round-robin counters for each name and type.
 ///

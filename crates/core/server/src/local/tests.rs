@@ -4,11 +4,7 @@ use portolan_proto::Rdata;
 use portolan_table::LayerId;
 
 use super::*;
-use crate::testing::a;
-use crate::testing::cname;
-use crate::testing::layer;
-use crate::testing::name;
-use crate::testing::table;
+use crate::testing::{a, cname, layer, name, table};
 
 /// Looks up a question and describes the result as text: the layer and the end of the chain, or the
 /// layer that decides about an unknown name.

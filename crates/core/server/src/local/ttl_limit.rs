@@ -3,13 +3,8 @@
 //! The cache of this server keeps the upstream's TTL, because local names are looked up before
 //! it. Only the caches of clients and routers need the limit.
 
-use portolan_proto::Message;
-use portolan_proto::Qname;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_table::NameHistory;
-use portolan_table::TableSnapshot;
+use portolan_proto::{Message, Qname, Rcode, Rtype, Section};
+use portolan_table::{NameHistory, TableSnapshot};
 
 use crate::LocalLayer;
 

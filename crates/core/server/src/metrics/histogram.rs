@@ -5,15 +5,10 @@
 //! exposed as an ordinary Prometheus family.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use prometheus::Opts;
-use prometheus::core::Describer as _;
-use prometheus::core::Metric;
-use prometheus::core::MetricVec;
-use prometheus::core::MetricVecBuilder;
-use prometheus::proto;
+use prometheus::core::{Describer as _, Metric, MetricVec, MetricVecBuilder};
+use prometheus::{Opts, proto};
 
 /// The bucket bounds and the unit of a histogram.
 #[derive(Debug)]
@@ -184,9 +179,7 @@ impl LocalHistogram {
 
 #[cfg(test)]
 mod tests {
-    use prometheus::Encoder as _;
-    use prometheus::Registry;
-    use prometheus::TextEncoder;
+    use prometheus::{Encoder as _, Registry, TextEncoder};
 
     use super::*;
 

@@ -1,9 +1,6 @@
 //! The metrics of encrypted listeners and of listeners behind proxies.
 
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 
 /// The metric families for TLS handshakes, PROXY headers, DNS over HTTPS and DNS over QUIC.
 #[derive(Clone, Debug)]

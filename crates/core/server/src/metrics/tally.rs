@@ -7,17 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Rcode, Rtype};
 
-use crate::QueryEvent;
-use crate::Transport;
-use crate::metrics::BlockMetrics;
-use crate::metrics::TYPE_COUNT;
 use crate::metrics::histogram::LocalHistogram;
-use crate::metrics::nanoseconds;
-use crate::metrics::octets;
-use crate::metrics::type_index;
+use crate::metrics::{BlockMetrics, TYPE_COUNT, nanoseconds, octets, type_index};
+use crate::{QueryEvent, Transport};
 
 /// The metrics that one UDP worker has accumulated since its last flush, by server block.
 #[derive(Default)]
@@ -205,15 +199,12 @@ impl BlockTally {
 #[cfg(test)]
 mod tests {
     use portolan_proto::Query;
-    use prometheus::Encoder as _;
-    use prometheus::Registry;
-    use prometheus::TextEncoder;
+    use prometheus::{Encoder as _, Registry, TextEncoder};
 
     use super::*;
     use crate::Families;
     use crate::pipeline::outcome;
-    use crate::testing::query;
-    use crate::testing::received;
+    use crate::testing::{query, received};
 
     #[test]
     fn batched_counts_equal_individually_recorded_ones() {

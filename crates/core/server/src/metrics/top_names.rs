@@ -5,15 +5,11 @@
 //! which is a fair sample, up to a thousand per second.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
-use portolan_proto::Name;
-use portolan_proto::Query;
+use portolan_proto::{Name, Query};
 
 /// A sampler that counts the most frequently queried names while a viewer keeps polling it.
 #[derive(Debug, Default)]

@@ -2,20 +2,11 @@
 
 use std::sync::Arc;
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{
+    DecodedReply, Flags, HEADER_LEN, Message, Name, Query, Rcode, ReplyRecord, Rtype, Section,
+};
 
-use crate::Chase;
-use crate::ChaseKind;
-use crate::ResponseRewriter;
+use crate::{Chase, ChaseKind, ResponseRewriter};
 
 /// The CNAME records that led to a name. Prepending them turns the response for that name into a
 /// response to the original question.

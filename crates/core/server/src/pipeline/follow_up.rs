@@ -5,24 +5,16 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Message;
-use portolan_proto::Query;
+use portolan_proto::{Message, Query};
 use portolan_table::TableSnapshot;
 
-use super::QueryContext;
-use super::QueryProgress;
-use super::QueryProgress::Done;
-use super::QueryProgress::Pending;
-use super::RewriteChain;
+use super::QueryProgress::{Done, Pending};
 use super::outcome::OutcomeKind;
-use super::write_flags;
-use crate::DnsRequest;
-use crate::RewrittenQuery;
-use crate::RuntimeBlock;
+use super::{QueryContext, QueryProgress, RewriteChain, write_flags};
 use crate::pipeline::aliases::with_question;
 use crate::pipeline::pending::PendingQuery;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
+use crate::pipeline::received::{ReceivedMessage, ServerState};
+use crate::{DnsRequest, RewrittenQuery, RuntimeBlock};
 
 /// Returns the first follow-up query that a response filter requests. `response` is `None` if the
 /// upstreams failed.

@@ -8,31 +8,20 @@ mod transfer;
 use std::sync::Arc;
 
 use portolan_forward::Question;
-use portolan_proto::Opcode;
-use portolan_proto::Query;
-use portolan_proto::QueryReadError;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseWriter;
+use portolan_proto::{Opcode, Query, QueryReadError, Rcode, ResponseWriter};
 use portolan_table::TableSnapshot;
 
-use crate::ListenerRouting;
-use crate::RuntimeBlock;
 use crate::clock::now;
-use crate::fast::FastPathContext;
-use crate::fast::FastPathResult;
+use crate::fast::{FastPathContext, FastPathResult};
 use crate::metrics::tally::WorkerMetrics;
-use crate::pipeline;
-use crate::pipeline::QueryContext;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
+use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
-use crate::pipeline::received::response_params;
+use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
 use crate::pipeline::stages::StageRunner;
-use crate::pipeline::writer;
+use crate::pipeline::{QueryContext, writer};
 use crate::zones::transfer::OutgoingTransfer;
+use crate::{ListenerRouting, RuntimeBlock, pipeline};
 
 /// The result of handling a message, which determines the listener's next action.
 #[derive(Debug)]

@@ -1,19 +1,13 @@
 //! The outcome of a query, and its reporting to metrics and logs.
 
 use std::borrow::Cow;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
+use portolan_proto::{Ede, Flags, Query, Rcode};
 
-use crate::BlockHooks;
-use crate::QueryEvent;
-use crate::metrics::tally::QuerySample;
-use crate::metrics::tally::WorkerMetrics;
+use crate::metrics::tally::{QuerySample, WorkerMetrics};
 use crate::pipeline::received::ReceivedMessage;
+use crate::{BlockHooks, QueryEvent};
 
 /// The outcome of a query in a server block: the answering directive, the response code and any
 /// error.

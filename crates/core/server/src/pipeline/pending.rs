@@ -3,27 +3,19 @@
 mod redirect;
 mod respond;
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portolan_forward::Resolver;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rrset;
+use portolan_proto::{HEADER_LEN, Message, Name, Query, Rrset};
 use smallvec::SmallVec;
 use tokio::time::sleep_until;
 
-use crate::ResponseRewriter;
-use crate::RuntimeBlock;
-use crate::Transport;
 use crate::block::tsig::ResponseSigner;
 use crate::pipeline::received::ReceivedMessage;
 use crate::pipeline::wait_condition::WaitCondition;
+use crate::{ResponseRewriter, RuntimeBlock, Transport};
 
 /// A query that cannot be answered yet, copied out of the receive buffer with everything needed to
 /// finish it.

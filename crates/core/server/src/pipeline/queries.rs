@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use portolan_forward::UnfinishedQuery;
-use tokio::runtime::EnterGuard;
-use tokio::runtime::Handle;
+use tokio::runtime::{EnterGuard, Handle};
 use tokio_util::task::TaskTracker;
 
 use crate::ClientLimits;
-use crate::pipeline::limiter::LimitExceeded;
-use crate::pipeline::limiter::QueryLimiter;
+use crate::pipeline::limiter::{LimitExceeded, QueryLimiter};
 use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::ServerState;
 

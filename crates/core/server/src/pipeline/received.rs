@@ -4,19 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use portolan_proto::OPTION_NSID;
-use portolan_proto::OPTION_TCP_KEEPALIVE;
-use portolan_proto::Query;
+use portolan_proto::{OPTION_NSID, OPTION_TCP_KEEPALIVE, Query};
 use portolan_table::RecordTable;
 
-use crate::DnsRequest;
-use crate::Families;
-use crate::RuntimeBlock;
-use crate::Transport;
 use crate::local::rotation::RotationCounters;
 use crate::metrics::top_names::TopNames;
-use crate::pipeline::writer::ResponseParams;
-use crate::pipeline::writer::UDP_PAYLOAD;
+use crate::pipeline::writer::{ResponseParams, UDP_PAYLOAD};
+use crate::{DnsRequest, Families, RuntimeBlock, Transport};
 
 /// The state that all listeners share to answer queries.
 pub(crate) struct ServerState {

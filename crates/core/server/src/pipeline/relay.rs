@@ -1,20 +1,11 @@
 //! Writing of upstream responses for clients.
 
 use portolan_forward::CacheHit;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseHeader;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Section;
+use portolan_proto::{
+    Ede, Flags, Message, Query, Rcode, ResponseHeader, ResponseWriter, Rrset, RrsetRef, Section,
+};
 
-use crate::pipeline::writer::ResponseParams;
-use crate::pipeline::writer::truncate_to_limit;
-use crate::pipeline::writer::write_chain;
+use crate::pipeline::writer::{ResponseParams, truncate_to_limit, write_chain};
 
 /// Writes an upstream's response with the client's ID and question, and returns the response code.
 pub(crate) fn write(
@@ -110,14 +101,10 @@ fn representable(rcode: Rcode, query: &Query<'_>) -> Rcode {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Class;
-    use portolan_proto::Rdata;
-    use portolan_proto::Rtype;
+    use portolan_proto::{Class, Rdata, Rtype};
 
     use super::*;
-    use crate::testing::cname;
-    use crate::testing::query;
-    use crate::testing::query_with;
+    use crate::testing::{cname, query, query_with};
 
     fn params_with_limit(limit: usize) -> ResponseParams<'static> {
         ResponseParams {

@@ -10,41 +10,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_forward::Question;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rdata;
-use portolan_proto::ReplyRecord;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rrset;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{
+    Class, DecodedReply, Ede, Flags, Name, Query, Rcode, Rdata, ReplyRecord, ResponseWriter, Rrset,
+    Rtype, Section,
+};
 use portolan_table::TableSnapshot;
 
-use crate::ResponseRewriter;
-use crate::RuntimeBlock;
-use crate::Stage;
-use crate::StageResult;
 use crate::block::startup::cap_ttls;
-use crate::local;
-use crate::pipeline::QueryContext;
-use crate::pipeline::QueryProgress;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
+use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::may_redirect;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::PendingQuery;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
-use crate::pipeline::received::response_params;
+use crate::pipeline::received::{ReceivedMessage, ServerState, response_params};
 use crate::pipeline::wait_condition::WaitCondition;
-use crate::pipeline::writer;
-use crate::pipeline::writer::NO_SIZE_LIMIT;
-use crate::pipeline::writer::ResponseParams;
+use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
+use crate::pipeline::{QueryContext, QueryProgress, writer};
+use crate::{ResponseRewriter, RuntimeBlock, Stage, StageResult, local};
 
 /// A negative response that is used if no later stage has the name, with the directive that
 /// produced it.

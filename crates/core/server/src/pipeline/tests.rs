@@ -1,32 +1,13 @@
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, Name, Rdata, ReplyRecord, Rtype, Section};
 use proptest::prelude::*;
 
 use super::*;
-use crate::BlockComponents;
-use crate::LocalLayer;
-use crate::QueryEvent;
-use crate::QueryLog;
-use crate::Stage;
-use crate::StageResult;
-use crate::testing::AnswersOnlyFilter;
-use crate::testing::EmptyAnswerStage;
-use crate::testing::a;
-use crate::testing::answer;
-use crate::testing::block;
-use crate::testing::layer;
-use crate::testing::name;
-use crate::testing::query;
-use crate::testing::query_with;
-use crate::testing::routing;
-use crate::testing::run_query;
-use crate::testing::shared;
-use crate::testing::table;
+use crate::testing::{
+    AnswersOnlyFilter, EmptyAnswerStage, a, answer, block, layer, name, query, query_with, routing,
+    run_query, shared, table,
+};
+use crate::{BlockComponents, LocalLayer, QueryEvent, QueryLog, Stage, StageResult};
 
 /// A query filter that refuses all queries of one type.
 #[derive(Debug)]

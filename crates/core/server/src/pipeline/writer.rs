@@ -1,17 +1,9 @@
 //! Writing of responses for local names.
 
-use portolan_proto::Ede;
-use portolan_proto::EdnsReply;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::NegativeSoa;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseHeader;
-use portolan_proto::ResponseWriter;
-use portolan_proto::RrsetRef;
-use portolan_proto::Section;
+use portolan_proto::{
+    Ede, EdnsReply, Flags, Message, NegativeSoa, Qname, Query, Rcode, ResponseHeader,
+    ResponseWriter, RrsetRef, Section,
+};
 
 use crate::local::LocalLayer;
 

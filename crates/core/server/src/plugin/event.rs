@@ -3,10 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use portolan_proto::Flags;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Flags, Query, Rcode, Rtype};
 
 /// The transport protocol of a DNS message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

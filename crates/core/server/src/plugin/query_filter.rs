@@ -3,11 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Ede;
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{DecodedReply, Ede, Flags, Name, Rcode};
 
 use crate::DnsRequest;
 

@@ -3,12 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::Flags;
-use portolan_proto::Message;
+use portolan_proto::{Flags, Message};
 use portolan_zone::ZoneAnswer;
 
-use crate::DnsRequest;
-use crate::RewrittenQuery;
+use crate::{DnsRequest, RewrittenQuery};
 
 /// A directive that modifies responses before they are sent, such as `loadbalance` or `dns64`.
 pub trait ResponseFilter: fmt::Debug + Send + Sync {

@@ -6,13 +6,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Ede;
-use portolan_proto::Name;
-use portolan_proto::Qname;
+use portolan_proto::{DecodedReply, Ede, Name, Qname};
 
-use crate::DnsRequest;
-use crate::SigningJob;
+use crate::{DnsRequest, SigningJob};
 
 /// A directive that answers a query itself or passes it on to the next stage.
 pub trait Stage: fmt::Debug + Send + Sync {

@@ -1,32 +1,17 @@
 use std::collections::BTreeMap;
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::io::{Read as _, Write as _};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use portolan_forward::UpstreamConfig;
-use portolan_proto::Message;
-use portolan_proto::Rcode;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
-use portolan_testkit::process::free_port;
-use portolan_testkit::process::pause;
-use portolan_testkit::process::wait_for;
+use portolan_proto::{Message, Rcode, Rdata, Rtype};
+use portolan_testkit::process::{free_port, pause, wait_for};
 use prometheus::Registry;
 use tokio_util::task::TaskTracker;
 
 use super::*;
 use crate::BlockComponents;
-use crate::testing::a;
-use crate::testing::block;
-use crate::testing::layer;
-use crate::testing::query;
-use crate::testing::routing;
-use crate::testing::table;
+use crate::testing::{a, block, layer, query, routing, table};
 
 fn server() -> (Server, tokio::runtime::Runtime) {
     server_with(table(&[(0, "x.test", a(1))]), ClientLimits::default())

@@ -1,12 +1,9 @@
 //! The records of a traced response in zone file notation.
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{DecodedReply, Rtype, Section};
 use portolan_zone::value_text;
 
-use super::QueryTrace;
-use super::TraceResult;
+use super::{QueryTrace, TraceResult};
 
 /// One answer record of a traced response, in presentation format.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,28 +2,15 @@
 //! have no side effects.
 
 use std::fmt;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use portolan_forward::Resolver;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Query, Rcode, Rtype};
 
-use crate::BlockComponents;
-use crate::BlockHooks;
-use crate::DnsRequest;
-use crate::ErrorLog;
-use crate::FilterVerdict;
-use crate::ListenerRouting;
-use crate::QueryFilter;
-use crate::RefusedClientLog;
-use crate::RuntimeBlock;
-use crate::Stage;
-use crate::StageResult;
-use crate::StartupProgress;
+use crate::{
+    BlockComponents, BlockHooks, DnsRequest, ErrorLog, FilterVerdict, ListenerRouting, QueryFilter,
+    RefusedClientLog, RuntimeBlock, Stage, StageResult, StartupProgress,
+};
 
 /// Instrumented copies of a listener's server blocks, used to trace a query without side effects.
 pub(super) struct TracedBlocks {

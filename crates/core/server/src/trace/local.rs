@@ -1,17 +1,10 @@
 //! The result of the local layers for a traced query.
 
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_table::LayerId;
-use portolan_table::LayerLookup;
-use portolan_table::TableSnapshot;
+use portolan_proto::{Name, Qname, RrsetRef, Rtype};
+use portolan_table::{LayerId, LayerLookup, TableSnapshot};
 
-use crate::LocalLayer;
-use crate::local;
-use crate::local::ChainEnd;
-use crate::local::LocalLookup;
+use crate::local::{ChainEnd, LocalLookup};
+use crate::{LocalLayer, local};
 
 /// The result of looking up a traced query in all local layers of its block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,27 +5,15 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Qname;
-use portolan_proto::Query;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_table::LayerId;
-use portolan_table::TableSnapshot;
+use portolan_proto::{Name, Qname, Query, RrsetRef, Rtype};
+use portolan_table::{LayerId, TableSnapshot};
 
-use super::CLIENT_PORT;
-use super::LOCALHOST;
 use super::blocks::question_name;
-use super::query;
-use crate::DnsRequest;
-use crate::FilterVerdict;
-use crate::RuntimeBlock;
-use crate::Stage;
-use crate::StageResult;
-use crate::Transport;
-use crate::local::ChainEnd;
-use crate::local::LocalLookup;
-use crate::local::{self};
+use super::{CLIENT_PORT, LOCALHOST, query};
+use crate::local::{
+    ChainEnd, LocalLookup, {self},
+};
+use crate::{DnsRequest, FilterVerdict, RuntimeBlock, Stage, StageResult, Transport};
 
 impl RuntimeBlock {
     /// Returns the name that the stages look up for a query, after `rewrite`.

@@ -3,14 +3,8 @@ use portolan_corefile::unknown_action::UnknownAction;
 use proptest::prelude::*;
 
 use super::*;
-use crate::LocalLayer;
-use crate::testing;
-use crate::testing::a;
-use crate::testing::block;
-use crate::testing::cname;
-use crate::testing::layer;
-use crate::testing::name;
-use crate::testing::routing;
+use crate::testing::{a, block, cname, layer, name, routing};
+use crate::{LocalLayer, testing};
 
 /// Returns a table with names in two layers, and a block whose first layer lets names in zone `y`
 /// fall through.

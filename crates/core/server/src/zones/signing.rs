@@ -1,16 +1,12 @@
 //! The thread that computes missing DNSSEC signatures, so that threads which answer queries never
 //! sign.
 
-use std::io;
-use std::panic::AssertUnwindSafe;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc;
-use std::thread;
+use std::{io, thread};
 
-use portolan_zone::dnssec::MissingSignatures;
-use portolan_zone::dnssec::SignError;
-use tokio_util::sync::CancellationToken;
-use tokio_util::sync::DropGuard;
+use portolan_zone::dnssec::{MissingSignatures, SignError};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::clock::signature_time;
 

@@ -9,18 +9,12 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 pub use limiter::TransferLimiter;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_zone::JournalSet;
-use portolan_zone::TransferContent;
-use portolan_zone::Zone;
-use portolan_zone::is_newer;
+use portolan_proto::{Name, Rcode, Rtype};
+use portolan_zone::{JournalSet, TransferContent, Zone, is_newer};
 use prometheus::IntCounterVec;
 pub(crate) use sending::OutgoingTransfer;
 
-use crate::DnsRequest;
-use crate::ServedZones;
+use crate::{DnsRequest, ServedZones};
 
 /// The handler of outgoing zone transfers for one server block.
 pub struct TransferHandler {
@@ -147,8 +141,7 @@ impl fmt::Debug for TransferHandler {
 
 #[cfg(test)]
 mod tests {
-    use portolan_zone::InputFile;
-    use portolan_zone::ZoneMap;
+    use portolan_zone::{InputFile, ZoneMap};
     use prometheus::Opts;
 
     use super::*;

@@ -1,19 +1,14 @@
 //! The builder's bookkeeping for one layer.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use foldhash::quality::RandomState;
 use portolan_proto::Name;
 
-use crate::LayerId;
-use crate::LayerOptions;
-use crate::LayerStats;
-use crate::NameHistory;
 use crate::counts::is_reverse;
 use crate::snapshot::LayerLookupParams;
-use crate::wire;
+use crate::{LayerId, LayerOptions, LayerStats, NameHistory, wire};
 
 /// The builder's counters and name index for one layer.
 pub(super) struct LayerState {

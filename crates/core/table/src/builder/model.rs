@@ -5,27 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use portolan_proto::Rdata;
-use portolan_proto::Rrset;
-use portolan_proto::Rtype;
+use portolan_proto::{Rdata, Rrset, Rtype};
 use proptest::collection::vec;
-use proptest::prelude::Just;
-use proptest::prelude::Strategy;
-use proptest::prop_assert;
-use proptest::prop_assert_eq;
-use proptest::prop_oneof;
-use proptest::proptest;
+use proptest::prelude::{Just, Strategy};
 use proptest::sample::select;
 use proptest::test_runner::TestCaseError;
+use proptest::{prop_assert, prop_assert_eq, prop_oneof, proptest};
 
 use super::*;
-use crate::LayerLookup;
-use crate::NameEntries;
-use crate::RecordRow;
-use crate::WildcardDepth;
-use crate::row::DOWN;
-use crate::row::STANDBY;
-use crate::row::seconds;
+use crate::row::{DOWN, STANDBY, seconds};
+use crate::{LayerLookup, NameEntries, RecordRow, WildcardDepth};
 
 proptest! {
     #[test]

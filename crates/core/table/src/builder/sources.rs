@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::LayerId;
-use crate::NameCounts;
-use crate::RecordSource;
 use crate::listing::SourcesByNumber;
 use crate::packed::PackedRows;
 use crate::snapshot::HashSlot;
+use crate::{LayerId, NameCounts, RecordSource};
 
 /// A slab of all sources, which assigns each a reusable number.
 #[derive(Default)]

@@ -1,17 +1,12 @@
 //! Tests of merging, publishing and their cost.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
+use portolan_proto::{Rdata, Rtype};
 
 use super::*;
-use crate::HiddenReason;
-use crate::LayerLookup;
-use crate::MAX_VALUES;
-use crate::RecordRow;
+use crate::{HiddenReason, LayerLookup, MAX_VALUES, RecordRow};
 
 #[test]
 fn the_union_of_all_sources_is_answered_under_the_smallest_ttl() {

@@ -1,30 +1,17 @@
 //! Writing of pending changes into the shards of the draft.
 
-use portolan_proto::Name;
-use portolan_proto::RrsetRef;
+use portolan_proto::{Name, RrsetRef};
 
 use super::TableBuilder;
 use super::layer::LayerState;
-use crate::LayerId;
-use crate::NameChange;
 use crate::change_log::ChangeLog;
-use crate::claim::RowClaim;
-use crate::claim::RowClaims;
-use crate::claim::claims_at;
-use crate::claim::claims_of;
-use crate::claim::encode_provenance;
+use crate::claim::{RowClaim, RowClaims, claims_at, claims_of, encode_provenance};
 use crate::counts::is_reverse;
-use crate::merge::hidden_reasons;
-use crate::merge::merge;
-use crate::packed::PackedRow;
-use crate::packed::PackedRows;
-use crate::shard::EntryKind;
-use crate::shard::EntrySlice;
-use crate::shard::ShardEdit;
-use crate::shard::ShardView;
-use crate::shard::write_entry;
+use crate::merge::{hidden_reasons, merge};
+use crate::packed::{PackedRow, PackedRows};
+use crate::shard::{EntryKind, EntrySlice, ShardEdit, ShardView, write_entry};
 use crate::snapshot::HashSlot;
-use crate::wire;
+use crate::{LayerId, NameChange, wire};
 
 /// The new rows of one changed source.
 struct SourceRows {

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use crate::LayerId;
-use crate::SourceCaption;
 use portolan_proto::Rdata;
 use tokio::time::timeout;
 
 use super::*;
+use crate::{LayerId, SourceCaption};
 
 #[test]
 fn each_listener_receives_each_change_once() {

@@ -2,16 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 
 use super::*;
-use crate::LayerOptions;
-use crate::RecordRow;
-use crate::RecordSource;
-use crate::RecordTable;
-use crate::SourceChange;
-use crate::TableBuilder;
+use crate::{LayerOptions, RecordRow, RecordSource, RecordTable, SourceChange, TableBuilder};
 
 #[test]
 fn the_rfc_4592_example_matches_except_at_empty_non_terminals() {

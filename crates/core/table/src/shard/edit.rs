@@ -5,15 +5,10 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 
-use super::HEADER_LEN;
-use super::INDEX_SLOT_LEN;
-use super::Provenance;
-use super::ShardView;
-use super::U32_LEN;
-use super::number;
-use super::offset_of;
-use super::read_provenance;
-use super::tag_of;
+use super::{
+    HEADER_LEN, INDEX_SLOT_LEN, Provenance, ShardView, U32_LEN, number, offset_of, read_provenance,
+    tag_of,
+};
 
 /// The replacement for one name's record in a shard.
 #[derive(Debug)]

@@ -3,15 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rrset;
-use proptest::collection::btree_map;
-use proptest::collection::vec;
+use portolan_proto::{Name, Rdata, Rrset};
+use proptest::collection::{btree_map, vec};
 use proptest::prelude::Strategy;
-use proptest::prop_assert_eq;
-use proptest::proptest;
 use proptest::sample::select;
+use proptest::{prop_assert_eq, proptest};
 
 use super::*;
 

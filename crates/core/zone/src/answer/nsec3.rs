@@ -6,19 +6,14 @@
 
 use std::iter;
 
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Name, Rcode, Rtype, Section};
 use smallvec::SmallVec;
 
-use super::AnswerBuilder;
-use super::LookupOutcome;
-use super::LookupStep;
-use crate::key::NameKey;
-use crate::key::{self};
-use crate::nsec3::Nsec3Chain;
-use crate::nsec3::Nsec3Proof;
+use super::{AnswerBuilder, LookupOutcome, LookupStep};
+use crate::key::{
+    NameKey, {self},
+};
+use crate::nsec3::{Nsec3Chain, Nsec3Proof};
 use crate::tree::NameSearchResult;
 
 /// A name and its ancestors in wire form, indexed by their number of labels below the apex.

@@ -2,23 +2,15 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Name, Rcode, Rrset, RrsetRef, Rtype, Section};
 
-use super::AnswerBuilder;
-use super::LookupOutcome;
-use super::LookupStep;
+use super::{AnswerBuilder, LookupOutcome, LookupStep};
 use crate::dnssec::nsec;
 use crate::dnssec::reply::UnsignedRrset;
 use crate::dnssec::signer::Signer;
 use crate::key;
 use crate::key::NameKey;
-use crate::tree::NameSearchResult;
-use crate::tree::ZoneNode;
+use crate::tree::{NameSearchResult, ZoneNode};
 
 impl AnswerBuilder<'_> {
     /// Queues an RRset of the response for signing, unless the zone is not authoritative for it.

@@ -6,14 +6,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use portolan_proto::are_equal;
-use quick_cache::DefaultHashBuilder;
-use quick_cache::Equivalent;
-use quick_cache::OptionsBuilder;
-use quick_cache::UnitWeighter;
-use quick_cache::sync::Cache;
-use quick_cache::sync::DefaultLifecycle;
-use ring::digest::SHA256;
-use ring::digest::digest;
+use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{DefaultHashBuilder, Equivalent, OptionsBuilder, UnitWeighter};
+use ring::digest::{SHA256, digest};
 
 use super::canonical::CanonicalRrset;
 

@@ -3,9 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rrset, Rtype};
 
 use crate::fields;
 

@@ -4,19 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 
 use super::nsec;
 use super::signer::Signer;
-use crate::Zone;
-use crate::fields;
 use crate::key::NameKey;
-use crate::tree::NodeChange;
-use crate::tree::ZoneNode;
+use crate::tree::{NodeChange, ZoneNode};
 use crate::zone::is_cut;
+use crate::{Zone, fields};
 
 /// A zone with its DNSSEC keys and NSEC chain added, but without signatures.
 #[derive(Clone, Debug)]

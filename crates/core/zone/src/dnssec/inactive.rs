@@ -1,7 +1,6 @@
 //! Explains why a key does not sign, and which of its times must change to activate it.
 
-use std::time::Duration;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use super::key::ZoneKey;
 

@@ -3,13 +3,9 @@
 use std::fmt;
 
 use portolan_proto::Name;
-use ring::digest::SHA256;
-use ring::digest::digest;
+use ring::digest::{SHA256, digest};
 use ring::rand::SystemRandom;
-use ring::signature::EcdsaKeyPair;
-use ring::signature::Ed25519KeyPair;
-use ring::signature::RsaEncoding;
-use ring::signature::RsaKeyPair;
+use ring::signature::{EcdsaKeyPair, Ed25519KeyPair, RsaEncoding, RsaKeyPair};
 
 use super::timing::KeyTiming;
 

@@ -3,23 +3,16 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use portolan_text::base64;
 use ring::rand::SystemRandom;
-use ring::rsa;
-use ring::signature;
-use ring::signature::EcdsaKeyPair;
-use ring::signature::Ed25519KeyPair;
+use ring::signature::{EcdsaKeyPair, Ed25519KeyPair};
+use ring::{rsa, signature};
 
-use super::key::SigningKeyPair;
-use super::key::ZoneKey;
-use super::timing::KeyTiming;
-use super::timing::TimeSpan;
+use super::key::{SigningKeyPair, ZoneKey};
+use super::timing::{KeyTiming, TimeSpan};
 use crate::master;
-use crate::master::InputFile;
-use crate::master::ParseError;
-use crate::master::ParseErrorKind;
+use crate::master::{InputFile, ParseError, ParseErrorKind};
 
 /// A `.private` file: lines of the form `Name: value`.
 struct PrivateKeyFile {

@@ -1,10 +1,6 @@
 //! NSEC records (RFC 4034 §4), and the next names of compact ones (RFC 9824, RFC 4471).
 
-use portolan_proto::MAX_NAME;
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{MAX_NAME, Name, Rrset, RrsetRef, Rtype};
 
 use crate::tree::ZoneNode;
 

@@ -6,22 +6,16 @@ use std::sync::Arc;
 use portolan_proto::Name;
 use ring::rand::SystemRandom;
 use ring::rsa::PublicKeyComponents;
-use ring::signature::EcdsaKeyPair;
-use ring::signature::Ed25519KeyPair;
-use ring::signature::KeyPair as _;
-use ring::signature::RsaKeyPair;
-use ring::signature::{self};
+use ring::signature::{
+    EcdsaKeyPair, Ed25519KeyPair, KeyPair as _, RsaKeyPair, {self},
+};
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject as _;
 
-use super::key::SigningKeyPair;
-use super::key::ZoneKey;
+use super::key::{SigningKeyPair, ZoneKey};
 use super::key_file::DEFAULT_KEY_TTL;
-use super::timing::KeyTiming;
-use super::timing::TimeSpan;
-use crate::master::InputFile;
-use crate::master::ParseError;
-use crate::master::ParseErrorKind;
+use super::timing::{KeyTiming, TimeSpan};
+use crate::master::{InputFile, ParseError, ParseErrorKind};
 
 /// The DNSKEY flags that a-healthy-dns uses. They are part of the DS digest (RFC 4034 §5.1.4).
 const FLAGS: u16 = 256;

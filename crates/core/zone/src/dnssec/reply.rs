@@ -3,16 +3,10 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Name;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, DecodedReply, Name, ReplyRecord, Rtype, Section};
 
 use super::canonical::CanonicalRrset;
-use super::signer::SignError;
-use super::signer::Signer;
+use super::signer::{SignError, Signer};
 
 /// An RRset of a response that still needs signatures. Until it is signed, its records may be
 /// removed, reordered or given a lower TTL.

@@ -3,9 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Rrset, RrsetRef, Rtype};
 
 use super::canonical::CanonicalRrset;
 use super::chain::replace_rrset;

@@ -3,14 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rrset, RrsetRef, Rtype};
 use ring::digest::SHA256;
 
-use super::cache::RrsetSignatures;
-use super::cache::SignatureCache;
+use super::cache::{RrsetSignatures, SignatureCache};
 use super::canonical::CanonicalRrset;
 use super::inactive::InactiveKey;
 use super::key::ZoneKey;

@@ -2,19 +2,13 @@
 //! of simulated time, and unusual key files.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use proptest::prelude::*;
 
 use super::*;
-use crate::InputFile;
-use crate::ParseError;
-use crate::Zone;
-use crate::ZoneAnswer;
-use crate::ZoneQuery;
+use crate::{InputFile, ParseError, Zone, ZoneAnswer, ZoneQuery};
 
 #[test]
 fn a_key_is_read_however_it_was_saved() {

@@ -2,11 +2,9 @@
 
 use data_encoding::HEXLOWER_PERMISSIVE;
 
-use super::ParseErrorKind;
-use super::TextPosition;
 use super::entry::Token;
 use super::name::read_name;
-use super::time;
+use super::{ParseErrorKind, TextPosition, time};
 
 /// A parser that converts the RDATA tokens of one record to wire format.
 #[derive(Debug)]

@@ -1,26 +1,16 @@
 //! Converts RDATA from presentation format to wire format.
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use data_encoding::BASE32HEX_NOPAD;
 use portolan_proto::Rtype;
 use portolan_text::base64;
 
-use super::ParseErrorKind;
-use super::TextPosition;
-use super::cursor::RdataParser;
-use super::cursor::hex;
-use super::entry::Token;
-use super::entry::excerpt;
-use super::mnemonic::algorithm;
-use super::mnemonic::certificate;
-use super::mnemonic::rtype_of;
-use super::mnemonic::scheme;
+use super::cursor::{RdataParser, hex};
+use super::entry::{Token, excerpt};
+use super::mnemonic::{algorithm, certificate, rtype_of, scheme};
 use super::name::unescape;
-use super::service;
-use super::special;
-use super::time;
+use super::{ParseErrorKind, TextPosition, service, special, time};
 use crate::fields;
 use crate::fields::RdataField;
 

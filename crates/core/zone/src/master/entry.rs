@@ -1,8 +1,7 @@
 //! Splits a master file into entries: lines, joined by parentheses, without comments (RFC 1035
 //! §5.1).
 
-use super::ParseErrorKind;
-use super::TextPosition;
+use super::{ParseErrorKind, TextPosition};
 
 /// One word or quoted string of a master file entry.
 #[derive(Clone, Copy, Debug)]
@@ -261,8 +260,7 @@ const MAX_EXCERPT_BYTES: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Class;
-    use portolan_proto::Section;
+    use portolan_proto::{Class, Section};
 
     use super::*;
 

@@ -3,8 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 
 use super::mnemonic::type_name;
 

@@ -1,8 +1,7 @@
 //! BIND's `$GENERATE` directive, which produces a series of records that differ by a number.
 
-use super::ParseErrorKind;
 use super::entry::Token;
-use super::time;
+use super::{ParseErrorKind, time};
 
 /// The range of numbers that a `$GENERATE` directive iterates over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,6 @@
 //! Mnemonics for the numeric values in records.
 
-use portolan_proto::Class;
-use portolan_proto::Rtype;
+use portolan_proto::{Class, Rtype};
 
 use super::time;
 

@@ -1,8 +1,6 @@
 //! Parses domain names in master file syntax (RFC 1035 §5.1).
 
-use portolan_proto::MAX_LABEL;
-use portolan_proto::MAX_NAME;
-use portolan_proto::Name;
+use portolan_proto::{MAX_LABEL, MAX_NAME, Name};
 
 use super::ParseErrorKind;
 use super::entry::Token;

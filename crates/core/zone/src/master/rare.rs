@@ -1,18 +1,13 @@
 //! The presentation formats of obsolete and experimental types that BIND still accepts.
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use portolan_text::base64;
 
-use super::ParseErrorKind;
-use super::cursor::RdataParser;
-use super::cursor::hex;
+use super::cursor::{RdataParser, hex};
 use super::entry::excerpt;
-use super::mnemonic;
-use super::name::DecodedOctet;
-use super::name::unescape;
-use super::time;
+use super::name::{DecodedOctet, unescape};
+use super::{ParseErrorKind, mnemonic, time};
 
 /// Reads WKS: an address, a protocol and services (RFC 1035 §3.4.2).
 pub(super) fn wks(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {

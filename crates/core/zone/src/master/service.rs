@@ -1,25 +1,16 @@
 //! Parameters of SVCB and HTTPS records (RFC 9460).
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use portolan_text::base64;
 
-use super::ParseErrorKind;
 use super::cursor::RdataParser;
-use super::name::DecodedOctet;
-use super::name::unescape;
-use super::time;
-use crate::parameters::ALPN;
-use crate::parameters::ECH;
-use crate::parameters::GROUPS;
-use crate::parameters::IPV4HINT;
-use crate::parameters::IPV6HINT;
-use crate::parameters::KEYS;
-use crate::parameters::MANDATORY;
-use crate::parameters::NO_DEFAULT_ALPN;
-use crate::parameters::PORT;
+use super::name::{DecodedOctet, unescape};
+use super::{ParseErrorKind, time};
+use crate::parameters::{
+    ALPN, ECH, GROUPS, IPV4HINT, IPV6HINT, KEYS, MANDATORY, NO_DEFAULT_ALPN, PORT,
+};
 
 /// Reads the parameters up to the end of the record and appends them in the order
 /// of their keys (RFC 9460 §2.2).

@@ -1,17 +1,12 @@
 //! Parses a single record outside any zone, such as those that `template` produces.
 
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Section;
+use portolan_proto::{Class, Name, ReplyRecord, Section};
 
 use super::cursor::RdataParser;
-use super::entry::EntryLexer;
-use super::entry::MasterEntry;
+use super::entry::{EntryLexer, MasterEntry};
 use super::error::ParseErrorKind;
 use super::mnemonic::rtype_of;
-use super::name::ROOT;
-use super::name::read_name;
+use super::name::{ROOT, read_name};
 use super::time;
 
 /// Parses the first record in `text`. `class` is the default class, and relative names are relative

@@ -5,16 +5,11 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 
-use super::ParseError;
-use super::ParseErrorKind;
-use super::ParsedRecord;
-use super::ParsedZone;
 use super::entry::Token;
-use super::name::ROOT;
-use super::name::read_name;
+use super::name::{ROOT, read_name};
+use super::{ParseError, ParseErrorKind, ParsedRecord, ParsedZone};
 
 /// Returns whether the owner of a SOA record, written as `token` and read as `owner`, is not the
 /// apex but evidently means it.

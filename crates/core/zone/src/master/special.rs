@@ -1,18 +1,13 @@
 //! Parsers for record types that have their own presentation format.
 
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portolan_proto::Rtype;
 use portolan_text::base64;
 
-use super::ParseErrorKind;
-use super::cursor::RdataParser;
-use super::cursor::hex;
+use super::cursor::{RdataParser, hex};
 use super::entry::excerpt;
-use super::rare;
-use super::time;
+use super::{ParseErrorKind, rare, time};
 
 /// Parses the RDATA of a type that has its own presentation format.
 pub(crate) fn read(rtype: Rtype, data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {

@@ -4,8 +4,7 @@ use portolan_proto::Section;
 use proptest::prelude::*;
 
 use super::*;
-use crate::LoadedZone;
-use crate::Zone;
+use crate::{LoadedZone, Zone};
 
 /// Reads a zone that may include other files.
 fn read_with(octets: &[u8], files: &[(&str, &str)]) -> Result<LoadedZone, ParseError> {

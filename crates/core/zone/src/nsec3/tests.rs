@@ -1,13 +1,9 @@
 //! The index of NSEC3 records. The proofs themselves are compared with BIND's in `tests/bind`.
 
-use portolan_proto::Rcode;
-use portolan_proto::Section;
+use portolan_proto::{Rcode, Section};
 
 use super::*;
-use crate::InputFile;
-use crate::Zone;
-use crate::ZoneDiff;
-use crate::ZoneQuery;
+use crate::{InputFile, Zone, ZoneDiff, ZoneQuery};
 
 /// The hashes of `example`, `a.example` and `ns1.example` in RFC 5155 appendix A.
 const APEX: &str = "0p9mhaveqvm6t7vbl5lop2u3t2rp3tom";

@@ -3,22 +3,10 @@
 use std::mem;
 use std::sync::Arc;
 
-use portolan_proto::Class;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, Message, Name, Rcode, ReplyRecord, Rtype, Section};
 
-use crate::LoadedZone;
-use crate::MAX_OCTETS;
-use crate::MAX_RECORDS;
-use crate::ParseError;
-use crate::Zone;
-use crate::ZoneDiff;
-use crate::is_newer;
 use crate::zone::serial_of;
+use crate::{LoadedZone, MAX_OCTETS, MAX_RECORDS, ParseError, Zone, ZoneDiff, is_newer};
 
 /// A decoder that assembles the messages of one zone transfer. Nothing takes effect until the
 /// transfer is complete.

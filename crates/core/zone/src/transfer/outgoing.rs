@@ -3,20 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use portolan_proto::Edns;
-use portolan_proto::Flags;
-use portolan_proto::HEADER_LEN;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Edns, Flags, HEADER_LEN, Name, Query, ReplyRecord, Rrset, RrsetRef, Rtype};
 
-use crate::Zone;
-use crate::ZoneDiff;
-use crate::fields;
 use crate::fields::RdataField;
+use crate::{Zone, ZoneDiff, fields};
 
 /// The data that an outgoing zone transfer sends to a secondary.
 #[derive(Clone, Debug)]

@@ -1,19 +1,10 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rtype;
+use portolan_proto::{Message, Name, Query, Rcode, ResponseWriter, Rtype};
 
 use super::*;
-use crate::InputFile;
-use crate::Journal;
-use crate::MAX_OCTETS;
-use crate::MAX_RECORDS;
-use crate::Zone;
+use crate::{InputFile, Journal, MAX_OCTETS, MAX_RECORDS, Zone};
 
 /// Builds the zone `example.org` with a SOA and the given records.
 fn zone(serial: u32, records: &str) -> Arc<Zone> {

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use proptest::prelude::*;
 
 use super::*;

@@ -1,29 +1,17 @@
 //! Compares answers with those that BIND gives from the same zone.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_testkit::client::DnsClient;
-use portolan_testkit::client::DnsTcpConnection;
-use portolan_testkit::process::ProcessBuilder;
-use portolan_testkit::process::free_port;
-use portolan_zone::InputFile;
-use portolan_zone::Zone;
-use portolan_zone::ZoneQuery;
+use anyhow::{Context as _, ensure};
+use portolan_proto::{DecodedReply, Flags, Message, Name, Rtype};
+use portolan_testkit::client::{DnsClient, DnsTcpConnection};
+use portolan_testkit::process::{ProcessBuilder, free_port};
+use portolan_zone::{InputFile, Zone, ZoneQuery};
 
-use crate::APEX;
-use crate::directory;
-use crate::is_installed;
+use crate::{APEX, directory, is_installed};
 
 /// The configuration of BIND. Like this crate, it omits optional authority records.
 const CONFIGURATION: &str = "\

@@ -7,8 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use portolan_proto::Name;
-use portolan_zone::Zone;
-use portolan_zone::disk;
+use portolan_zone::{Zone, disk};
 
 /// A record for comparison: owner, type, TTL and lowercased RDATA.
 type ComparableRecord = (String, u16, u32, Vec<u8>);

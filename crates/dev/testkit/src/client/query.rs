@@ -1,20 +1,13 @@
 //! A builder for test queries.
 
 use std::fmt;
-use std::sync::atomic::AtomicU16;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU16, Ordering};
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use hickory_proto::op;
-use hickory_proto::op::Edns;
-use hickory_proto::op::Message;
-use hickory_proto::op::MessageType;
-use hickory_proto::op::OpCode;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::Name;
-use hickory_proto::rr::RecordType;
+use hickory_proto::op::{Edns, Message, MessageType, OpCode};
 use hickory_proto::rr::rdata::opt::EdnsOption;
+use hickory_proto::rr::{DNSClass, Name, RecordType};
 
 /// A DNS query with configurable flags and EDNS options.
 #[derive(Clone, Debug)]

@@ -1,34 +1,20 @@
 //! DNS messages over a TCP connection.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpStream;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::fd::AsRawFd as _;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use hickory_proto::op::Message;
-use nix::sys::socket::AddressFamily;
-use nix::sys::socket::SockFlag;
-use nix::sys::socket::SockType;
-use nix::sys::socket::SockaddrIn;
-use nix::sys::socket::bind;
-use nix::sys::socket::connect;
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::socket;
 use nix::sys::socket::sockopt::RcvBuf;
+use nix::sys::socket::{
+    AddressFamily, SockFlag, SockType, SockaddrIn, bind, connect, setsockopt, socket,
+};
 
-use super::Query;
-use super::decode;
-use super::ensure_loopback;
-use super::is_timeout;
-use super::now;
+use super::{Query, decode, ensure_loopback, is_timeout, now};
 
 /// A TCP connection to a DNS server that sends and receives length-prefixed messages.
 #[derive(Debug)]

@@ -1,29 +1,16 @@
 //! Tests of the client against a server whose behavior depends on the query name.
 
-use std::io::Read as _;
-use std::io::Write as _;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::TcpListener;
-use std::net::UdpSocket;
+use std::io::{Read as _, Write as _};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::thread;
 use std::time::Duration;
 
 use hickory_proto::op;
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::DNSClass;
-use hickory_proto::rr::Name;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::Record;
-use hickory_proto::rr::RecordType;
+use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::A;
+use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 
-use super::DnsClient;
-use super::LoadGenerator;
-use super::LoadPlan;
-use super::Query;
+use super::{DnsClient, LoadGenerator, LoadPlan, Query};
 
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 

@@ -1,7 +1,6 @@
 //! Random starts and stops of containers across a test cluster.
 
-use super::SeededRng;
-use super::TestCluster;
+use super::{SeededRng, TestCluster};
 
 /// A generator of random container starts and stops, in which several nodes may use the same name.
 #[derive(Debug)]

@@ -6,8 +6,7 @@ use anyhow::Context as _;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-use crate::docker::EngineControl;
-use crate::docker::FakeDocker;
+use crate::docker::{EngineControl, FakeDocker};
 
 /// A fake Docker Engine on a background runtime, with its socket in a temporary directory.
 #[derive(Debug)]

@@ -1,7 +1,6 @@
 //! The expected records of a test cluster, and their comparison with actual answers.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
 

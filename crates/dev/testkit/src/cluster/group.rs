@@ -4,18 +4,12 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 
-use super::AnswerDiff;
-use super::ExpectedRecords;
-use super::NodeHost;
-use super::NodeSettings;
-use super::TestNode;
 use super::host::next_cluster;
+use super::{AnswerDiff, ExpectedRecords, NodeHost, NodeSettings, TestNode};
 use crate::netns::VirtualNetwork;
-use crate::process::clock;
-use crate::process::pause;
+use crate::process::{clock, pause};
 use crate::wait::TEST_TIMEOUT;
 
 /// A group of test nodes, numbered from 0, which all use the first two as seeds. Each node starts

@@ -2,9 +2,7 @@
 
 use std::io::Write as _;
 use std::iter;
-use std::net::SocketAddr;
-use std::net::TcpStream;
-use std::net::UdpSocket;
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use super::SeededRng;

@@ -1,32 +1,19 @@
 //! One server of a test cluster, with its fake Docker Engine.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
-use super::MemberEntry;
-use super::NodeHost;
-use super::NodeProbe;
-use super::NodeSettings;
-use super::ProbeReply;
-use super::admin;
 use super::engine::BackgroundEngine;
-use crate::client::LoadGenerator;
-use crate::client::LoadPlan;
-use crate::client::LoadResponse;
-use crate::docker::EngineControl;
-use crate::docker::FakeContainer;
-use crate::process::ProcessBuilder;
-use crate::process::Signal;
-use crate::process::TestProcess;
+use super::{MemberEntry, NodeHost, NodeProbe, NodeSettings, ProbeReply, admin};
+use crate::client::{LoadGenerator, LoadPlan, LoadResponse};
+use crate::docker::{EngineControl, FakeContainer};
+use crate::process::{ProcessBuilder, Signal, TestProcess};
 use crate::wait::eventually;
 
 /// A server process under test with its own fake Docker Engine. The process runs after

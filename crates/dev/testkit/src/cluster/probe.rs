@@ -1,18 +1,13 @@
 //! A pipelining UDP client for checking many names on one server.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
-use std::net::Ipv4Addr;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::ensure;
-use hickory_proto::op::Message;
-use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::RData;
-use hickory_proto::rr::RecordType;
+use anyhow::{Context as _, ensure};
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::{RData, RecordType};
 
 use super::NodeHost;
 use crate::client::Query;

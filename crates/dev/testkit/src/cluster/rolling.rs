@@ -2,14 +2,9 @@
 
 use std::time::Duration;
 
-use super::AnswerBounds;
-use super::DurationSeries;
-use super::TestCluster;
-use crate::client::LoadGenerator;
-use crate::client::LoadPlan;
-use crate::client::LoadReport;
-use crate::process::clock;
-use crate::process::pause;
+use super::{AnswerBounds, DurationSeries, TestCluster};
+use crate::client::{LoadGenerator, LoadPlan, LoadReport};
+use crate::process::{clock, pause};
 use crate::wait::TEST_TIMEOUT;
 
 /// The results of a rolling restart.

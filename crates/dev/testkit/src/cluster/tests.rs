@@ -1,16 +1,11 @@
 //! Tests of the cluster helpers that need no running server.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use hickory_proto::op::ResponseCode;
 
-use super::AnswerDiff;
-use super::ExpectedRecords;
-use super::NodeHost;
-use super::NodeSettings;
-use super::ProbeReply;
+use super::{AnswerDiff, ExpectedRecords, NodeHost, NodeSettings, ProbeReply};
 use crate::process::ProcessBuilder;
 
 const ONE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);

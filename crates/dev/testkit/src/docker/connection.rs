@@ -3,17 +3,11 @@
 use std::io;
 use std::sync::Arc;
 
-use serde_json::Value;
-use serde_json::json;
-use tokio::io::AsyncBufReadExt as _;
-use tokio::io::AsyncWriteExt as _;
-use tokio::io::BufReader;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 
-use super::EngineControl;
-use super::EngineRequest;
-use super::EventStreamItem;
-use super::FakeDockerShared;
+use super::{EngineControl, EngineRequest, EventStreamItem, FakeDockerShared};
 
 /// The maximum number of header lines in a request.
 const MAX_HEADER_LINES: usize = 100;

@@ -1,10 +1,8 @@
 //! The events in which Podman differs from Docker, as Podman 4.3.1 sends them.
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::EngineControl;
-use super::unix_nanos;
+use super::{EngineControl, unix_nanos};
 
 impl EngineControl {
     /// Begins a health check. The emitted event carries the status from before the check.

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// A service of the fake swarm. Node N has the address 192.0.2.N, and a task on it has
 /// 10.0.1.N in the network `web_lan`.

@@ -1,23 +1,16 @@
 //! Serves one request to the fake Kubernetes API server.
 
-use std::io::BufRead as _;
-use std::io::BufReader;
-use std::io::Write as _;
-use std::io::{self};
+use std::io::{
+    BufRead as _, BufReader, Write as _, {self},
+};
 use std::net::TcpStream;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::ApiFault;
-use super::FakeKubernetesShared;
-use super::FakeKubernetesState;
-use super::ObjectKey;
-use super::discovery::FakeResourceKind;
-use super::discovery::KINDS;
-use super::discovery::document;
+use super::discovery::{FakeResourceKind, KINDS, document};
+use super::{ApiFault, FakeKubernetesShared, FakeKubernetesState, ObjectKey};
 use crate::process::clock;
 
 /// A list or watch request to the fake Kubernetes API server.

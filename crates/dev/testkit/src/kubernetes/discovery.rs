@@ -1,10 +1,8 @@
 //! The resource kinds of the fake API server, and the discovery documents that kubectl needs.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// A Kubernetes resource kind that the fake API server supports.
 pub(super) struct FakeResourceKind {

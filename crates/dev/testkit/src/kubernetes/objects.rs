@@ -3,8 +3,7 @@
 
 use std::net::IpAddr;
 
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::discovery::KINDS;
 

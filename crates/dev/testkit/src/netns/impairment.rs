@@ -6,22 +6,16 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use nfq::Message;
-use nfq::Queue;
-use nfq::Verdict;
+use nfq::{Message, Queue, Verdict};
 
 use super::NetworkNamespace;
 use super::capture::CapturedPacket;
-use crate::process::clock;
-use crate::process::pause;
+use crate::process::{clock, pause};
 
 /// A packet interceptor that delays or modifies the traffic of some ports. After it is dropped,
 /// that traffic is lost.

@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 
-use super::NetworkNamespace;
-use super::filter;
+use super::{NetworkNamespace, filter};
 
 /// A virtual /24 network of hosts connected by a switch.
 ///

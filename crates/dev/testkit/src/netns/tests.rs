@@ -2,15 +2,11 @@
 //! if networks cannot be created.
 
 use std::io::ErrorKind;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 
-use super::NetworkNamespace;
-use super::VirtualNetwork;
-use super::check;
+use super::{NetworkNamespace, VirtualNetwork, check};
 
 const PORT: u16 = 4000;
 

@@ -1,12 +1,8 @@
 //! A builder for the replies of the fake upstream.
 
-use portolan_proto::Flags;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
+use portolan_proto::{Flags, Name, Rcode, Rtype};
 
-use super::ReceivedQuery;
-use super::UpstreamAction;
+use super::{ReceivedQuery, UpstreamAction};
 
 /// A builder for a DNS response from the fake upstream.
 #[derive(Clone, Debug)]

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 use tokio::time::Instant;
 use tracing::warn;

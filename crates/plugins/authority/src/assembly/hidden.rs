@@ -2,13 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_zone::StageClaims;
-use portolan_zone::Zone;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
+use portolan_proto::{Name, Rrset};
+use portolan_zone::{StageClaims, Zone};
 use tracing::warn;
 
 use crate::problems::subject;

@@ -1,15 +1,11 @@
 //! The metrics of served zones.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use portolan_proto::Name;
 use portolan_zone::Zone;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntGaugeVec, Opts, Registry};
 
 /// The zone metric families, labeled for one block. Clones are cheap and share their series.
 #[derive(Clone, Debug)]

@@ -3,14 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_kubernetes::KubernetesHandle;
-use portolan_kubernetes::ZoneRecords;
-use portolan_proto::Name;
-use portolan_proto::Rrset;
-use portolan_proto::Rtype;
+use portolan_kubernetes::{KubernetesHandle, ZoneRecords};
+use portolan_proto::{Name, Rrset, Rtype};
 use portolan_server::LocalLayer;
-use portolan_table::RecordTable;
-use portolan_table::TableSnapshot;
+use portolan_table::{RecordTable, TableSnapshot};
 use portolan_zone::StageClaims;
 
 use crate::coverage::ZoneCoverage;

@@ -4,23 +4,14 @@
 //! Nothing is stored across a restart. A transferred zone that contains more than its origin
 //! provides therefore takes its serial from the clock.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use portolan_cluster::ZoneVersion;
-use portolan_cluster::ZoneVersionExchange;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_cluster::{ZoneVersion, ZoneVersionExchange};
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
-use portolan_zone::SerialState;
-use portolan_zone::SerialStripe;
-use portolan_zone::is_newer;
+use portolan_zone::{SerialState, SerialStripe, is_newer};
 use tokio::time::Instant;
 
 use super::divergence::DivergentMembers;

@@ -1,16 +1,11 @@
 //! Keeps the zones of a block up to date as their sources, keys and cluster peers change.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::Weak;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use portolan_cluster::ZoneVersion;
-use portolan_table::writer::BuilderHandle;
-use portolan_table::writer::TableObserver;
+use portolan_table::writer::{BuilderHandle, TableObserver};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -18,10 +13,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::ZoneAssembler;
-use super::ZoneUpdateResult;
-use crate::clock::ClockReading;
-use crate::clock::now;
+use super::{ZoneAssembler, ZoneUpdateResult};
+use crate::clock::{ClockReading, now};
 use crate::coverage::ZoneCoverage;
 use crate::dnssec::signing::SignerFactory;
 use crate::transfer::secondaries::query_serials;

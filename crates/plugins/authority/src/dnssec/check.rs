@@ -4,14 +4,11 @@ use std::sync::Arc;
 
 use portolan_corefile::position::Located;
 use portolan_files::zones::ZoneFileFinding;
-use portolan_zone::Zone;
-use portolan_zone::disk;
 use portolan_zone::dnssec::entry_keys;
+use portolan_zone::{Zone, disk};
 
 use super::clock::now;
-use super::keys::KeyError;
-use super::keys::KeyFiles;
-use super::keys::error_at;
+use super::keys::{KeyError, KeyFiles, error_at};
 use super::presigned::PRESIGNED;
 use super::setup::Dnssec;
 use crate::file::ZoneFile;

@@ -1,7 +1,6 @@
 //! The wall clock in the form that DNSSEC keys and signatures use: seconds since 1970.
 
-use std::time::SystemTime;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns the current time in seconds since 1970.
 #[expect(clippy::disallowed_methods, reason = "this is a shell")]

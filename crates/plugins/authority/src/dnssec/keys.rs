@@ -3,21 +3,16 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
 use portolan_proto::Name;
-use portolan_zone::ParseError;
-use portolan_zone::ParseErrorKind;
-use portolan_zone::disk;
 use portolan_zone::dnssec::ZoneKey;
-use tracing::info;
-use tracing::warn;
+use portolan_zone::{ParseError, ParseErrorKind, disk};
+use tracing::{info, warn};
 
-use super::setup::Dnssec;
-use super::setup::DnssecKey;
+use super::setup::{Dnssec, DnssecKey};
 
 /// A DNSSEC key and the state of the files that it was read from.
 #[derive(Clone, Debug)]

@@ -6,18 +6,15 @@ use std::time::Duration;
 use anyhow::bail;
 use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
-use portolan_problems::MAX_PER_KIND;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{MAX_PER_KIND, ProblemReporter};
 use portolan_proto::Rtype;
-use portolan_zone::Zone;
-use portolan_zone::is_newer;
+use portolan_zone::{Zone, is_newer};
 
 use super::clock::now;
 use super::problems;
 use super::setup::Dnssec;
 use crate::active_zones::ActiveZones;
-use crate::directive_zones::DirectiveZones;
-use crate::directive_zones::SerialSource;
+use crate::directive_zones::{DirectiveZones, SerialSource};
 
 /// The interval between signature checks. A timer for their expiry would miss a change of the
 /// clock.

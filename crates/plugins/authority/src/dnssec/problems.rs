@@ -1,16 +1,11 @@
 //! Problem reports for DNSSEC keys and signatures.
 
-use std::time::Duration;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_zone::MAX_NSEC3_ITERATIONS;
-use portolan_zone::Nsec3Error;
-use portolan_zone::dnssec::InactiveKey;
-use portolan_zone::dnssec::SignError;
+use portolan_problems::{Problem, ProblemKind};
+use portolan_proto::{Name, Rtype};
+use portolan_zone::dnssec::{InactiveKey, SignError};
+use portolan_zone::{MAX_NSEC3_ITERATIONS, Nsec3Error};
 
 use crate::problems::subject;
 

@@ -4,24 +4,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::IgnoredExtent;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::pattern;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_files::zones::ZoneNaming;
 use portolan_proto::Name;
 use regex::Regex;
 
-use super::setup::DEFAULT_RELOAD;
-use super::setup::read_reload;
+use super::setup::{DEFAULT_RELOAD, read_reload};
 
 /// The syntax of the `auto` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("auto [ZONES...]")

@@ -1,15 +1,10 @@
 //! The metric `portolan_zone_expiry_timestamp_seconds`, which shows when secondary zones expire.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portolan_proto::Name;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::primary::PrimaryServer;
 

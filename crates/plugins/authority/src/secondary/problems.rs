@@ -1,20 +1,18 @@
 //! Problem reports for secondary zones.
 
-use std::io::ErrorKind;
-use std::io::{self};
+use std::io::{
+    ErrorKind, {self},
+};
 use std::net::SocketAddr;
 use std::path::Path;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_problems::{Problem, ProblemKind};
+use portolan_proto::{Name, Rcode};
 use portolan_zone::TransferError;
 
 use super::store::StoreError;
 use crate::primary::PrimaryError;
-use crate::problems::key_remedy;
-use crate::problems::subject;
+use crate::problems::{key_remedy, subject};
 
 pub(crate) const ZONE_MISSING: ProblemKind = ProblemKind::critical("zone_missing");
 pub(crate) const ZONE_STALE: ProblemKind = ProblemKind::warning("zone_stale");

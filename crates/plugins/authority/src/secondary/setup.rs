@@ -5,18 +5,14 @@ use std::path::PathBuf;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
-use crate::address::parse_server_address;
-use crate::address::read_addresses_with_keys;
+use crate::address::{parse_server_address, read_addresses_with_keys};
 
 /// The syntax of the `secondary` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("secondary [ZONES...]")

@@ -1,23 +1,15 @@
 //! Stores secondary zones on disk. The format is described in
 //! docs/reference/directives/secondary.md.
 
-use std::fs;
 use std::fs::File;
-use std::io;
-use std::io::BufWriter;
-use std::io::Write as _;
+use std::io::{BufWriter, Write as _};
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::{fs, io};
 
 use portolan_proto::Name;
-use portolan_zone::InputFile;
-use portolan_zone::LoadedZone;
-use portolan_zone::MAX_OCTETS;
-use portolan_zone::ParseError;
-use portolan_zone::Zone;
+use portolan_zone::{InputFile, LoadedZone, MAX_OCTETS, ParseError, Zone};
 
 /// A directory in which the latest version of each secondary zone is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,20 +4,13 @@ mod refresh;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portolan_proto::Name;
-use portolan_zone::Unavailable;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
+use portolan_zone::{Unavailable, Zone, ZoneMap};
 use prometheus::IntCounterVec;
-use tokio::sync::Notify;
-use tokio::sync::Semaphore;
-use tokio::sync::watch;
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
 use super::expiry::ExpiryMetrics;

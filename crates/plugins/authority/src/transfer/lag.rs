@@ -7,17 +7,14 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::time::Duration;
 
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{Name, Rcode};
 use portolan_zone::is_newer;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 
 use super::notify_target::NotifyTarget;
 use crate::clock::now;
-use crate::primary::PrimaryError;
-use crate::primary::PrimaryServer;
+use crate::primary::{PrimaryError, PrimaryServer};
 
 /// The time that a secondary has to fetch a version.
 const GRACE: Duration = Duration::from_secs(30);

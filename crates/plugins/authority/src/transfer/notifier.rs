@@ -1,40 +1,24 @@
 //! Watches the zones of a server block and sends NOTIFY to secondaries.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::io;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portolan_problems::ProblemReporter;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Opcode;
-use portolan_proto::Rcode;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_tsig::TsigExchange;
-use portolan_tsig::unix_seconds;
-use portolan_zone::JournalSet;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
+use portolan_proto::{Flags, Message, Name, Opcode, Rcode, RrsetRef, Rtype};
+use portolan_tsig::{TsigExchange, unix_seconds};
+use portolan_zone::{JournalSet, Zone, ZoneMap};
 use prometheus::IntCounterVec;
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::time::sleep_until;
 use tracing::warn;
 
-use super::lag::LagChecks;
-use super::lag::SecondaryLag;
-use super::notify_queue::NotifyOutcome;
-use super::notify_queue::NotifyQueue;
-use super::notify_queue::PendingNotify;
+use super::lag::{LagChecks, SecondaryLag};
+use super::notify_queue::{NotifyOutcome, NotifyQueue, PendingNotify};
 use super::notify_target::NotifyTarget;
 use super::problems;
 use super::problems::NotifyError;

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{Name, Rcode};
 use tokio::time::Instant;
 
 /// The schedule of NOTIFY messages for each zone and secondary.

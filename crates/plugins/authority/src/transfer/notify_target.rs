@@ -1,7 +1,6 @@
 //! A secondary that receives NOTIFY.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use portolan_proto::Name;
 use portolan_tsig::TsigKey;

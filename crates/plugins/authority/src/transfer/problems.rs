@@ -3,15 +3,12 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_problems::{Problem, ProblemKind};
+use portolan_proto::{Name, Rcode};
 use portolan_tsig::TsigVerifyError;
 
 use super::notify_target::NotifyTarget;
-use crate::problems::key_remedy;
-use crate::problems::subject;
+use crate::problems::{key_remedy, subject};
 
 pub(crate) const NOTIFY_FAILS: ProblemKind = ProblemKind::warning("notify_fails");
 pub(crate) const SECONDARY_STALE: ProblemKind = ProblemKind::warning("secondary_stale");

@@ -4,8 +4,7 @@ use std::net::IpAddr;
 
 use portolan_proto::Name;
 
-use super::setup::Transfer;
-use super::setup::TransferClients;
+use super::setup::{Transfer, TransferClients};
 
 /// Returns whether a client may transfer the zone `apex`. The directive with the closest zone
 /// decides, and among equally close directives the first.
@@ -36,8 +35,7 @@ pub(super) fn is_allowed(
 
 #[cfg(test)]
 mod tests {
-    use portolan_corefile::position::Located;
-    use portolan_corefile::position::SourcePosition;
+    use portolan_corefile::position::{Located, SourcePosition};
 
     use super::*;
     use crate::transfer::TransferGrant;

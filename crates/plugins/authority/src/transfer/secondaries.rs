@@ -5,14 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_corefile::position::Located;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_proto::{Name, Rcode};
 
-use super::setup::Transfer;
-use super::setup::TransferClients;
+use super::setup::{Transfer, TransferClients};
 use crate::coverage::ZoneCoverage;
-use crate::primary::PrimaryError;
-use crate::primary::PrimaryServer;
+use crate::primary::{PrimaryError, PrimaryServer};
 
 /// The clients that may transfer the zones of a block.
 #[derive(Clone, Debug, Default)]

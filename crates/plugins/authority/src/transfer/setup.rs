@@ -1,25 +1,19 @@
 //! The syntax and settings of the `transfer` directive.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::list;
 use portolan_proto::Name;
 
-use crate::address::parse_server_address;
-use crate::address::read_addresses_with_keys;
+use crate::address::{parse_server_address, read_addresses_with_keys};
 
 /// The syntax of the `transfer` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("transfer [ZONES...]")

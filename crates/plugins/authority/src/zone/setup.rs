@@ -3,16 +3,11 @@
 use std::net::IpAddr;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
-use portolan_corefile::words::ArgumentCursor;
-use portolan_corefile::words::parse_integer;
+use portolan_corefile::token::{RawDirective, Token};
+use portolan_corefile::words::{ArgumentCursor, parse_integer};
 use portolan_proto::Name;
 
 /// The syntax of the `zone` directive.

@@ -1,21 +1,15 @@
 //! Parsing of the `acl` directive.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm, TomlShape};
 use portolan_corefile::mnemonic;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
 
-use super::AclAction;
-use super::AclPolicy;
-use super::AclRule;
+use super::{AclAction, AclPolicy, AclRule};
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("acl [ZONES...]")
     .shaped(TomlShape::Tables)
@@ -132,8 +126,7 @@ mod tests {
     use portolan_proto::Rtype;
 
     use super::*;
-    use crate::testing::assert_refused;
-    use crate::testing::parse;
+    use crate::testing::{assert_refused, parse};
 
     #[test]
     fn acl_has_actions_types_and_networks() {

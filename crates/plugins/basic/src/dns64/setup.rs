@@ -4,13 +4,10 @@ use std::net::Ipv6Addr;
 
 use ipnet::Ipv6Net;
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 
 use super::Dns64;
@@ -77,8 +74,7 @@ fn well_known() -> Ipv6Net {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::assert_refused;
-    use crate::testing::parse;
+    use crate::testing::{assert_refused, parse};
 
     #[test]
     fn dns64_has_a_prefix_of_whole_octets() {

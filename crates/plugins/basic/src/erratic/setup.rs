@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
@@ -70,8 +69,7 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::assert_refused;
-    use crate::testing::parse;
+    use crate::testing::{assert_refused, parse};
 
     #[test]
     fn erratic_drops_only_if_no_other_behavior_is_configured() {

@@ -1,16 +1,14 @@
 //! Parsing of the `header` directive.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Flags;
 
-use super::HeaderBits;
-use super::HeaderChanges;
+use super::{HeaderBits, HeaderChanges};
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("header").properties(&[
     PropertyForm::choice("query set|clear aa|ra|rd..."),

@@ -2,19 +2,15 @@
 
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::IgnoredExtent;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::diagnostic::{ConfigError, IgnoredExtent};
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
 
-use super::LoadBalance;
-use super::LoadBalancePolicy;
+use super::{LoadBalance, LoadBalancePolicy};
 
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("loadbalance [round_robin | weighted WEIGHTFILE]")

@@ -9,9 +9,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
 use portolan_files::WriteWatch;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 
 use crate::install::InstallContext;

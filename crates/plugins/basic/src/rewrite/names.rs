@@ -2,9 +2,7 @@
 
 use std::str::FromStr as _;
 
-use portolan_proto::DecodedReply;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{DecodedReply, Name, Rtype};
 
 /// Applies `change` to the owner names and to the names in RDATA.
 pub(super) fn change_all(reply: &mut DecodedReply, change: impl Fn(&str) -> Option<String>) {

@@ -1,11 +1,9 @@
 //! Rewriting of the EDNS options in queries that are sent to upstreams.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use portolan_proto::write_option;
-use portolan_server::DnsRequest;
-use portolan_server::Transport;
+use portolan_server::{DnsRequest, Transport};
 
 /// A rule that adds, replaces or removes an EDNS option in a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,12 +141,10 @@ fn subnet(family: u8, bits: u8, mut address: Vec<u8>) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use portolan_proto::Query;
-    use portolan_proto::Rtype;
+    use portolan_proto::{Query, Rtype};
 
     use super::*;
-    use crate::testing::query_with;
-    use crate::testing::request;
+    use crate::testing::{query_with, request};
 
     /// Applies `rules` to a query that has option 65001 with the value `x`, and returns the
     /// resulting options.
@@ -168,10 +164,7 @@ mod tests {
 
     #[test]
     fn an_option_is_set_appended_replaced_and_removed() {
-        use OptionAction::Append;
-        use OptionAction::Replace;
-        use OptionAction::Set;
-        use OptionAction::Unset;
+        use OptionAction::{Append, Replace, Set, Unset};
         let y = || OptionData::Octets(b"y".to_vec());
         for (code, action, expected) in [
             (65001, Set, &[(65001, "y")][..]),

@@ -3,26 +3,18 @@
 mod options;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::TomlShape;
-use portolan_corefile::mnemonic;
-use portolan_corefile::pattern;
+use portolan_corefile::form::{DirectiveForm, TomlShape};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::RawProperty;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, RawProperty, Token};
 use portolan_corefile::values::MAX_TTL;
 use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::{mnemonic, pattern};
 use portolan_proto::Rcode;
 
-use super::AliasRewrite;
-use super::NameMatch;
-use super::NameRewrite;
-use super::NameSubstitution;
-use super::RewriteAction;
-use super::RewriteRule;
-use super::TtlRange;
+use super::{
+    AliasRewrite, NameMatch, NameRewrite, NameSubstitution, RewriteAction, RewriteRule, TtlRange,
+};
 use crate::pattern::Pattern;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new(
@@ -243,8 +235,7 @@ mod tests {
     use portolan_proto::Rtype;
 
     use super::*;
-    use crate::testing::assert_refused;
-    use crate::testing::parse;
+    use crate::testing::{assert_refused, parse};
 
     #[test]
     fn rewrite_has_rules_in_order() {

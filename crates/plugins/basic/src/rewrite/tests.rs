@@ -1,14 +1,7 @@
-use portolan_proto::Query;
-use portolan_proto::Rdata;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Section;
+use portolan_proto::{Query, Rdata, ReplyRecord, Section};
 
 use super::*;
-use crate::testing::a;
-use crate::testing::cname;
-use crate::testing::name;
-use crate::testing::query;
-use crate::testing::request;
+use crate::testing::{a, cname, name, query, request};
 
 /// Returns a name rule after which no further rules apply.
 fn rule(from: NameMatch, to: &str, reverts: bool) -> RewriteRule {

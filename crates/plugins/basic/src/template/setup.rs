@@ -4,27 +4,18 @@ use std::sync::Arc;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::form::TomlShape;
-use portolan_corefile::mnemonic;
-use portolan_corefile::pattern;
+use portolan_corefile::form::{
+    ArgumentFallback, ArgumentForm, DirectiveForm, PropertyForm, TomlShape,
+};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::token::RawDirective;
-use portolan_corefile::token::Token;
+use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
+use portolan_corefile::{mnemonic, pattern};
 use portolan_gotemplate::Template as GoTemplate;
-use portolan_proto::Class;
-use portolan_proto::Ede;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, Ede, Rcode, Rtype, Section};
 
-use super::RecordTemplate;
-use super::Template;
+use super::{RecordTemplate, Template};
 use crate::pattern::Pattern;
 
 pub(crate) const FORM: DirectiveForm = DirectiveForm::new("template CLASS TYPE [ZONES...]")
@@ -182,8 +173,7 @@ fn compile_record(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::assert_refused;
-    use crate::testing::parse;
+    use crate::testing::{assert_refused, parse};
 
     #[test]
     fn template_has_records_in_quotes() {

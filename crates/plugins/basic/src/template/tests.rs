@@ -1,9 +1,7 @@
 use regex::Regex;
 
 use super::*;
-use crate::testing::name;
-use crate::testing::query_with;
-use crate::testing::request;
+use crate::testing::{name, query_with, request};
 
 fn template(patterns: &[&str], answers: &[&str]) -> TemplateStage {
     let answer = |text: &&str| RecordTemplate {

@@ -1,10 +1,7 @@
-use portolan_proto::Message;
-use portolan_proto::Query;
+use portolan_proto::{Message, Query};
 
 use super::*;
-use crate::testing::name;
-use crate::testing::query;
-use crate::testing::request;
+use crate::testing::{name, query, request};
 
 fn respond(qname: &str, qtype: Rtype, transport: Transport) -> Message {
     let octets = query(qname, qtype);

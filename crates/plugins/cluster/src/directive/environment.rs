@@ -7,8 +7,7 @@ use portolan_corefile::setting;
 use portolan_corefile::setting::EnvOverrides;
 use portolan_corefile::words::is_true;
 
-use super::ClusterOptions;
-use super::values;
+use super::{ClusterOptions, values};
 
 /// Applies the cluster variables, except for the secret. They are validated even if clustering is
 /// disabled.

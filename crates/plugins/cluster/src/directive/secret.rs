@@ -4,8 +4,7 @@ use std::path::Path;
 
 use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::DirectiveScope;
-use portolan_corefile::secret_file::SecretFileError;
-use portolan_corefile::secret_file::read_file;
+use portolan_corefile::secret_file::{SecretFileError, read_file};
 use portolan_corefile::token::Token;
 
 use crate::config::ClusterSecret;

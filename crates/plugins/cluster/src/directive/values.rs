@@ -3,8 +3,7 @@
 //! Each function parses one text. Its error is the text that follows `invalid PROPERTY: `, for both
 //! the file and the environment.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

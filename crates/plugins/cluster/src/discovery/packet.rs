@@ -1,10 +1,8 @@
 //! The discovery datagram that members and Joyride servers broadcast.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::member::MAX_NAME;
-use crate::member::MemberId;
+use crate::member::{MAX_NAME, MemberId};
 
 /// A discovery datagram, in Joyride's JSON format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

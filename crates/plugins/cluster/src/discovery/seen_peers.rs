@@ -1,7 +1,6 @@
 //! Rate-limits how often discovered peers are reported and answered.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -9,8 +8,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::DiscoveredPeer;
-use super::packet::DiscoveryPacket;
-use super::packet::PacketSender;
+use super::packet::{DiscoveryPacket, PacketSender};
 
 /// The recently discovered peers, used to rate-limit reports and replies.
 #[derive(Debug)]

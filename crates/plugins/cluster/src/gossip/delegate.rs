@@ -7,33 +7,22 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use memberlist_core::delegate::AliveDelegate;
-use memberlist_core::delegate::ConflictDelegate;
-use memberlist_core::delegate::Delegate as MemberlistDelegate;
-use memberlist_core::delegate::EventDelegate;
-use memberlist_core::delegate::MergeDelegate;
-use memberlist_core::delegate::NodeDelegate;
-use memberlist_core::delegate::PingDelegate;
-use memberlist_proto::Meta;
-use memberlist_proto::NodeState;
+use memberlist_core::delegate::{
+    AliveDelegate, ConflictDelegate, Delegate as MemberlistDelegate, EventDelegate, MergeDelegate,
+    NodeDelegate, PingDelegate,
+};
+use memberlist_proto::{Meta, NodeState};
 use tokio::sync::mpsc;
 
-use super::DropCounts;
-use super::GossipEvent;
-use super::gate::AdmissionGate;
-use super::gate::MAX_MESSAGE;
+use super::gate::{AdmissionGate, MAX_MESSAGE};
 use super::queue::BroadcastQueue;
+use super::{DropCounts, GossipEvent};
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::replication::MAX_MEMBERS;

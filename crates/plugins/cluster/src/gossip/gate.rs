@@ -2,25 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::Ipv6Addr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::net::{IpAddr, Ipv6Addr};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use ipnet::IpNet;
-use memberlist_proto::EncryptionAlgorithm;
-use memberlist_proto::SecretKey;
+use memberlist_proto::{EncryptionAlgorithm, SecretKey};
 use tokio::time::Instant;
 
-use super::DropCounts;
-use super::PeerMismatch;
+use super::{DropCounts, PeerMismatch};
 
 /// The admission control that filters and limits traffic at the sockets, before memberlist reads
 /// any of it.

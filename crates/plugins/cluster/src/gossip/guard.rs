@@ -11,25 +11,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Buf as _;
-use bytes::BytesMut;
+use bytes::{Buf as _, BytesMut};
 use memberlist_core::transport::Connection;
-use memberlist_proto::ProtoReader;
-use memberlist_proto::ProtoWriter;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
+use memberlist_proto::{ProtoReader, ProtoWriter};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedReadHalf;
-use tokio::net::tcp::OwnedWriteHalf;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::time::{Instant, timeout_at};
 
-use super::gate::AdmissionGate;
-use super::gate::BufferReservation;
-use super::gate::ConnectionPermit;
-use super::gate::ENCRYPTED;
-use super::gate::LABELED;
-use super::gate::PrefixMatch;
+use super::gate::{
+    AdmissionGate, BufferReservation, ConnectionPermit, ENCRYPTED, LABELED, PrefixMatch,
+};
 
 /// A TCP connection for memberlist, with a deadline and validated message lengths.
 #[derive(Debug)]

@@ -4,13 +4,10 @@ use std::time::Duration;
 
 use memberlist_core::Options;
 use memberlist_core::keyring::Keyring;
-use memberlist_proto::EncryptionAlgorithm;
-use memberlist_proto::Label;
-use memberlist_proto::SecretKey;
+use memberlist_proto::{EncryptionAlgorithm, Label, SecretKey};
 use ring::digest;
 
-use super::JoinError;
-use super::PeerMismatch;
+use super::{JoinError, PeerMismatch};
 
 /// The protocol version at the start of every label, so that other versions count as another
 /// cluster.

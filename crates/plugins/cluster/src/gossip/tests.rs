@@ -1,15 +1,9 @@
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
-use nix::sys::resource::UsageWho;
-use nix::sys::resource::getrusage;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpSocket;
-use tokio::net::TcpStream;
-use tokio::net::UdpSocket;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use nix::sys::resource::{UsageWho, getrusage};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream, UdpSocket};
+use tokio::time::{Instant, sleep};
 
 use super::*;
 use crate::features::ProtocolFeatures;

@@ -5,37 +5,22 @@
 
 use std::borrow::Cow;
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use memberlist::agnostic::tokio::TokioRuntime;
-use memberlist_core::transport::Packet;
-use memberlist_core::transport::PacketProducer;
-use memberlist_core::transport::PacketSubscriber;
-use memberlist_core::transport::StreamProducer;
-use memberlist_core::transport::StreamSubscriber;
-use memberlist_core::transport::Transport as MemberlistTransport;
-use memberlist_core::transport::TransportError;
-use memberlist_core::transport::packet_stream;
-use memberlist_core::transport::promised_stream;
 use memberlist_core::transport::resolver::socket_addr::SocketAddrResolver;
+use memberlist_core::transport::{
+    Packet, PacketProducer, PacketSubscriber, StreamProducer, StreamSubscriber,
+    Transport as MemberlistTransport, TransportError, packet_stream, promised_stream,
+};
 use memberlist_proto::Payload;
-use socket2::Domain;
-use socket2::Protocol;
-use socket2::SockAddr;
-use socket2::Socket;
-use socket2::Type;
-use tokio::net::TcpListener;
-use tokio::net::TcpSocket;
-use tokio::net::UdpSocket;
-use tokio::time::Instant;
-use tokio::time::sleep;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use socket2::{Domain, Protocol, SockAddr, Socket, Type};
+use tokio::net::{TcpListener, TcpSocket, UdpSocket};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 

@@ -8,32 +8,19 @@
 //! Of the live members that offer a job, the one with the lowest ID runs it, unless it cannot reach
 //! the provider and another one can.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredRecord;
-use portolan_table::JobLeader;
-use portolan_table::JobOffers;
-use portolan_table::PeerPublishState;
+use portolan_table::{DesiredBySource, DesiredRecord, JobLeader, JobOffers, PeerPublishState};
 
-use super::MAX_MEMBERS;
-use super::OutgoingMessage;
-use super::ReplicationActions;
-use super::ReplicationState;
-use super::member::RemoteMember;
-use super::member::SendBudget;
+use super::member::{RemoteMember, SendBudget};
+use super::{MAX_MEMBERS, OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
 use crate::validate;
-use crate::wire::DesiredSet;
-use crate::wire::DesiredSetRequest;
-use crate::wire::MAX_VERSION;
-use crate::wire::Message;
+use crate::wire::{DesiredSet, DesiredSetRequest, MAX_VERSION, Message};
 
 /// The desired sets of all members and the state of their exchange.
 #[derive(Debug)]

@@ -1,8 +1,7 @@
 //! The replication state that is kept for each other member.
 
 use std::net::SocketAddr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::set::RemoteRecordSet;
 use crate::config::MAX_OCTETS;

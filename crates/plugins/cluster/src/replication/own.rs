@@ -3,8 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
@@ -13,12 +12,7 @@ use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::wire;
-use crate::wire::DeltaPacker;
-use crate::wire::MAX_EPOCH;
-use crate::wire::MAX_ROWS;
-use crate::wire::SetChange;
-use crate::wire::SetVersion;
-use crate::wire::SourceRecords;
+use crate::wire::{DeltaPacker, MAX_EPOCH, MAX_ROWS, SetChange, SetVersion, SourceRecords};
 
 /// The minimum interval between announcements. Changes within it are sent together.
 const COALESCE_INTERVAL: Duration = Duration::from_millis(20);

@@ -2,23 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::MAX_MEMBERS;
-use super::ReplicationActions;
-use super::ReplicationNotice;
-use super::ReplicationState;
-use super::WithdrawalReason;
-use super::member::MAX_FORMERS;
-use super::member::MemberPresence;
-use super::member::RemoteMember;
-use super::serve;
+use super::member::{MAX_FORMERS, MemberPresence, RemoteMember};
+use super::{
+    MAX_MEMBERS, ReplicationActions, ReplicationNotice, ReplicationState, WithdrawalReason, serve,
+};
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
-use crate::wire::LeaveNotice;
-use crate::wire::Message;
-use crate::wire::RestartNotice;
+use crate::wire::{LeaveNotice, Message, RestartNotice};
 
 /// A member that is missing from the roster for this long is treated as failed.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(5);

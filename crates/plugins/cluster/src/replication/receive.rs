@@ -4,21 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::MAX_GOSSIP;
-use super::ReplicationActions;
-use super::ReplicationNotice;
-use super::ReplicationState;
 use super::rounds::PullDelay;
-use super::serve;
 use super::set::ApplyOutcome;
+use super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::MemberId;
 use crate::wire;
-use crate::wire::Delta;
-use crate::wire::Digest;
-use crate::wire::Message;
-use crate::wire::SetSnapshot;
-use crate::wire::SetVersion;
-use crate::wire::ZoneAnnouncement;
+use crate::wire::{Delta, Digest, Message, SetSnapshot, SetVersion, ZoneAnnouncement};
 
 impl ReplicationState {
     /// Handles a message from any transport.

@@ -1,22 +1,14 @@
 //! The periodic work of replication: heartbeats, digests and pulls.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
 
-use super::OutgoingMessage;
-use super::ReplicationActions;
-use super::ReplicationNotice;
-use super::ReplicationState;
 use super::member::PendingPull;
-use super::serve;
+use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState, serve};
 use crate::member::MemberId;
-use crate::wire::MAX_VERSION;
-use crate::wire::Message;
-use crate::wire::PullRequest;
-use crate::wire::SetVersion;
+use crate::wire::{MAX_VERSION, Message, PullRequest, SetVersion};
 
 /// The reason for refusing a set that exceeds the limits.
 pub(crate) const TOO_MANY_RECORDS: &str = "more records than a member may have";

@@ -6,18 +6,11 @@ use std::time::Instant;
 use bytes::Bytes;
 use rand::RngExt as _;
 
-use super::MAX_GOSSIP;
-use super::OutgoingMessage;
-use super::ReplicationActions;
-use super::ReplicationNotice;
-use super::ReplicationState;
+use super::{MAX_GOSSIP, OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationState};
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::versions::ZoneVersion;
-use crate::wire::DigestBuilder;
-use crate::wire::DigestEntry;
-use crate::wire::Message;
-use crate::wire::ZoneAnnouncement;
+use crate::wire::{DigestBuilder, DigestEntry, Message, ZoneAnnouncement};
 
 /// The number of members that get a change directly. The others get it by gossip.
 const EAGER_FANOUT: usize = 10;

@@ -1,19 +1,14 @@
 //! Derives the table changes for other members' records.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
 use portolan_proto::Name;
 use portolan_table::RecordRow;
 
-use super::RemoteChange;
-use super::ReplicationActions;
-use super::ReplicationNotice;
-use super::WithdrawalReason;
-use super::member::MemberPresence;
-use super::member::RemoteMember;
+use super::member::{MemberPresence, RemoteMember};
+use super::{RemoteChange, ReplicationActions, ReplicationNotice, WithdrawalReason};
 use crate::config::ReplicationRules;
 use crate::member::MemberId;
 use crate::validate;

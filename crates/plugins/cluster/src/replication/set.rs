@@ -1,8 +1,7 @@
 //! The local copy of another member's record set.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -10,11 +9,7 @@ use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::wire;
-use crate::wire::Delta;
-use crate::wire::SetChange;
-use crate::wire::SetSnapshot;
-use crate::wire::SetVersion;
-use crate::wire::SourceRecords;
+use crate::wire::{Delta, SetChange, SetSnapshot, SetVersion, SourceRecords};
 
 /// Maximum number of out-of-order deltas that are buffered per member.
 const MAX_HELD: usize = 64;

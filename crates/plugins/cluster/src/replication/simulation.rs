@@ -14,12 +14,9 @@
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use self::history::HistoryStep;
-use self::history::NetworkImpairment;
-use self::history::SimulationHistory;
+use self::history::{HistoryStep, NetworkImpairment, SimulationHistory};
 use self::votes::VotingScenario;
-use self::world::ClusterSimulation;
-use self::world::InjectedBug;
+use self::world::{ClusterSimulation, InjectedBug};
 
 mod check;
 mod history;

@@ -1,18 +1,10 @@
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use portolan_table::RecordRow;
 
 use super::*;
 use crate::features::ProtocolFeatures;
-use crate::wire::Delta;
-use crate::wire::Digest;
-use crate::wire::DigestEntry;
-use crate::wire::RestartNotice;
-use crate::wire::SetChange;
-use crate::wire::SetSnapshot;
-use crate::wire::SetVersion;
+use crate::wire::{Delta, Digest, DigestEntry, RestartNotice, SetChange, SetSnapshot, SetVersion};
 
 mod desired_sets;
 mod fuzz;

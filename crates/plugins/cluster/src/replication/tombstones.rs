@@ -1,9 +1,7 @@
 //! Tombstones for members that have left or were replaced.
 
-use std::collections::BTreeSet;
-use std::collections::VecDeque;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use crate::member::MemberId;
 

@@ -8,21 +8,14 @@
 //! A cluster without pools sends nothing, and members without the feature are skipped.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use portolan_target::HealthBallot;
-use portolan_target::PeerVotes;
+use portolan_target::{HealthBallot, PeerVotes};
 
-use super::OutgoingMessage;
-use super::ReplicationActions;
-use super::ReplicationState;
 use super::member::SendBudget;
+use super::{OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
-use crate::wire::BallotMessage;
-use crate::wire::BallotPoll;
-use crate::wire::MAX_VERSION;
-use crate::wire::Message;
+use crate::wire::{BallotMessage, BallotPoll, MAX_VERSION, Message};
 
 /// The ballots of all members and the state of their exchange.
 #[derive(Debug, Default)]

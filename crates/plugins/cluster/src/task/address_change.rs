@@ -10,12 +10,7 @@ use portolan_problems::ProblemReporter;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::ClusterTask;
-use super::GOSSIP_LEAVE_TIMEOUT;
-use super::MAX_QUEUED_EVENTS;
-use super::keys;
-use super::now;
-use super::start_gossip;
+use super::{ClusterTask, GOSSIP_LEAVE_TIMEOUT, MAX_QUEUED_EVENTS, keys, now, start_gossip};
 use crate::advertise;
 use crate::advertise::AdvertisedAddress;
 use crate::config::ClusterConfig;

@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredState;
-use portolan_table::RecordSource;
-use portolan_table::SourceCaption;
+use portolan_table::{DesiredBySource, DesiredState, RecordSource, SourceCaption};
 use tokio::sync::watch;
 
-use super::ClusterTask;
-use super::now;
+use super::{ClusterTask, now};
 use crate::attachment::AttachmentStage;
 use crate::local_sources::origin;
 use crate::member::MemberId;

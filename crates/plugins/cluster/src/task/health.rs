@@ -1,31 +1,24 @@
 //! Raises and clears a member's problems from the state of membership, joins and replication.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 
-use super::ClusterTask;
-use super::now;
+use super::{ClusterTask, now};
 use crate::advertise;
 use crate::config::Seed;
-use crate::gossip::JoinError;
-use crate::gossip::PeerMismatch;
+use crate::gossip::{JoinError, PeerMismatch};
 use crate::member::MemberId;
-use crate::problems::IsolationCause;
-use crate::problems::PLUGIN;
-use crate::problems::{self};
-use crate::replication::MAX_MEMBERS;
-use crate::replication::MISSING_GRACE;
-use crate::replication::MemberView;
-use crate::replication::RejectionCounts;
-use crate::replication::ReplicationNotice;
-use crate::replication::ReplicationState;
-use crate::replication::TOO_MANY_RECORDS;
+use crate::problems::{
+    IsolationCause, PLUGIN, {self},
+};
+use crate::replication::{
+    MAX_MEMBERS, MISSING_GRACE, MemberView, RejectionCounts, ReplicationNotice, ReplicationState,
+    TOO_MANY_RECORDS,
+};
 use crate::seeds::SeedLookup;
 
 /// The problems of a member, and the state that only they need.

@@ -7,8 +7,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::ClusterTask;
-use super::now;
+use super::{ClusterTask, now};
 use crate::config::Seed;
 use crate::discovery;
 use crate::discovery::DiscoveredPeer;

@@ -2,22 +2,14 @@
 
 use std::sync::Arc;
 
-use portolan_table::ChangeBatch;
-use portolan_table::FeedSubscription;
-use portolan_table::RecordSource;
-use portolan_table::SourceCaption;
-use portolan_table::SourceChange;
+use portolan_table::{ChangeBatch, FeedSubscription, RecordSource, SourceCaption, SourceChange};
 
-use super::ClusterTask;
-use super::now;
-use crate::attachment::AttachmentStage;
-use crate::attachment::AttachmentState;
+use super::{ClusterTask, now};
+use crate::attachment::{AttachmentStage, AttachmentState};
 use crate::features::is_derived;
-use crate::replication::LocalChange;
-use crate::replication::OutgoingMessage;
-use crate::replication::RemoteChange;
-use crate::replication::ReplicationActions;
-use crate::replication::ReplicationNotice;
+use crate::replication::{
+    LocalChange, OutgoingMessage, RemoteChange, ReplicationActions, ReplicationNotice,
+};
 
 /// The attached layer whose sources this member announces, with listeners for their changes.
 pub(super) struct AnnouncedLayer {

@@ -1,52 +1,23 @@
 //! Decoding of cluster messages.
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredRecord;
-use portolan_table::JobOffers;
-use portolan_table::MAX_PROPERTIES;
-use portolan_table::MAX_PROPERTY_LENGTH;
-use portolan_table::Precedence;
-use portolan_table::ProviderSpecific;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::SourceCaption;
-use portolan_target::HealthBallot;
-use portolan_target::MAX_VOTES;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{
+    DesiredBySource, DesiredRecord, JobOffers, MAX_PROPERTIES, MAX_PROPERTY_LENGTH, Precedence,
+    ProviderSpecific, RecordRow, RecordSource, SourceCaption,
+};
+use portolan_target::{HealthBallot, MAX_VOTES};
 
-use super::BallotMessage;
-use super::BallotPoll;
-use super::Delta;
-use super::DesiredSet;
-use super::DesiredSetRequest;
-use super::Digest;
-use super::DigestEntry;
-use super::LeaveNotice;
-use super::MAX_ENTRIES;
-use super::MAX_EPOCH;
-use super::MAX_ORIGIN;
-use super::MAX_ROWS;
-use super::MAX_VERSION;
-use super::Message;
-use super::PROTOCOL;
-use super::PullRequest;
-use super::RestartNotice;
-use super::SetChange;
-use super::SetSnapshot;
-use super::SetVersion;
-use super::SourceRecords;
-use super::WireError;
-use super::ZoneAnnouncement;
-use super::kind;
-use super::op;
 use super::write::rtype;
-use crate::member::MAX_NAME;
-use crate::member::MemberId;
+use super::{
+    BallotMessage, BallotPoll, Delta, DesiredSet, DesiredSetRequest, Digest, DigestEntry,
+    LeaveNotice, MAX_ENTRIES, MAX_EPOCH, MAX_ORIGIN, MAX_ROWS, MAX_VERSION, Message, PROTOCOL,
+    PullRequest, RestartNotice, SetChange, SetSnapshot, SetVersion, SourceRecords, WireError,
+    ZoneAnnouncement, kind, op,
+};
+use crate::member::{MAX_NAME, MemberId};
 use crate::versions::ZoneVersion;
 
 /// Minimum encoded size of a record: the root as owner, the type, the TTL and the root as data.

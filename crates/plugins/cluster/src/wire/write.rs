@@ -2,21 +2,12 @@
 
 use bytes::Bytes;
 use portolan_proto::Rdata;
-use portolan_table::DesiredRecord;
-use portolan_table::Precedence;
-use portolan_table::ProviderSpecific;
-use portolan_table::RecordRow;
+use portolan_table::{DesiredRecord, Precedence, ProviderSpecific, RecordRow};
 
-use super::DesiredSet;
-use super::DigestEntry;
-use super::MAX_ORIGIN;
-use super::Message;
-use super::PROTOCOL;
-use super::SetChange;
-use super::SetVersion;
-use super::SourceRecords;
-use super::kind;
-use super::op;
+use super::{
+    DesiredSet, DigestEntry, MAX_ORIGIN, Message, PROTOCOL, SetChange, SetVersion, SourceRecords,
+    kind, op,
+};
 use crate::member::MemberId;
 
 /// The wire codes of the record types.

@@ -6,16 +6,12 @@ use portolan_corefile::position::SourcePosition;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::setting;
 use portolan_corefile::setting::EnvOverrides;
-use portolan_corefile::unknown_action::UnknownAction;
-use portolan_corefile::unknown_action::VALID_ACTIONS;
+use portolan_corefile::unknown_action::{UnknownAction, VALID_ACTIONS};
 use portolan_corefile::words::is_true;
 use portolan_proto::Name;
-use portolan_text::unquoted;
-use portolan_text::words;
+use portolan_text::{unquoted, words};
 
-use super::DockerEndpoint;
-use super::DockerSettings;
-use super::bad_endpoint;
+use super::{DockerEndpoint, DockerSettings, bad_endpoint};
 
 /// Applies all variables. Errors name the variable, and are reported at the position of the
 /// directive.

@@ -7,10 +7,7 @@ use portolan_corefile::suggestion::suggestion;
 use portolan_corefile::token::Token;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
-use portolan_text::LabelSelector;
-use portolan_text::NamePattern;
-use portolan_text::PatternSegment;
-use portolan_text::Placeholder;
+use portolan_text::{LabelSelector, NamePattern, PatternSegment, Placeholder};
 
 use super::DockerSettings;
 

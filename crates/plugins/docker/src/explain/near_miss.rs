@@ -1,18 +1,16 @@
 //! Finds the label that gives a container a name, or the error that keeps it from having the name.
 
 use portolan_proto::Name;
-use portolan_text::unquoted;
-use portolan_text::words;
+use portolan_text::{unquoted, words};
 use portolan_traefik_rule::RouterRule;
 
 use super::container_match::MatchReason;
 use crate::config::DockerConfig;
 use crate::escape::escape_for_log;
-use crate::labels;
 use crate::labels::rules;
 use crate::model::ObservedContainer;
 use crate::records::ContainerRecords;
-use crate::screening;
+use crate::{labels, screening};
 
 /// Returns the label that gives the container `name`. Returns `None` if it does not have the name,
 /// and `Some(None)` if the name comes from a pattern or another tool's labels.
@@ -148,9 +146,7 @@ mod tests {
 
     use super::*;
     use crate::EngineEndpoint;
-    use crate::model::HealthStatus;
-    use crate::model::Labels;
-    use crate::model::ProcessState;
+    use crate::model::{HealthStatus, Labels, ProcessState};
 
     #[test]
     fn near_misses_are_reported() {

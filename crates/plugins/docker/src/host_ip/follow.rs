@@ -4,19 +4,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_corefile::host_ip::HostAddresses;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 use portolan_target::PublicAddresses;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::container_bridge;
-use super::problems;
-use super::problems::LOST_HOST_ADDRESS;
-use super::problems::NO_HOST_ADDRESS;
-use super::problems::WRONG_HOST_ADDRESS;
+use super::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
+use super::{container_bridge, problems};
 
 /// The state of this host's network, and the lifetime of the tasks that follow it for one source.
 #[derive(Debug)]

@@ -1,10 +1,8 @@
 //! Remembers the addresses that this host has had and no longer has.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The time that an address must be missing before it is considered lost. Restarting an interface
 /// takes less.

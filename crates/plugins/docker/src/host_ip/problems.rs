@@ -2,8 +2,7 @@
 
 use std::net::IpAddr;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
+use portolan_problems::{Problem, ProblemKind};
 
 pub(super) const LOST_HOST_ADDRESS: ProblemKind = ProblemKind::warning("lost_host_address");
 pub(super) const NO_HOST_ADDRESS: ProblemKind = ProblemKind::critical("no_host_address");

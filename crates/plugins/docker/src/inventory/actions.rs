@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_table::DesiredRecord;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
+use portolan_table::{DesiredRecord, RecordSource, SourceChange};
 
 use crate::model::ContainerId;
 use crate::names::PackedNames;

@@ -6,12 +6,10 @@ use std::time::Instant;
 
 use super::ContainerInventory;
 use super::actions::InventoryActions;
-use super::emitter::RowEmitter;
-use super::emitter::default_addresses;
+use super::emitter::{RowEmitter, default_addresses};
 use super::faults::AddressProblem;
 use crate::labels;
-use crate::model::ContainerId;
-use crate::model::ObservedContainer;
+use crate::model::{ContainerId, ObservedContainer};
 use crate::network::ContainerNetworks;
 use crate::records::ContainerRecords;
 

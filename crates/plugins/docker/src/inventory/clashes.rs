@@ -3,12 +3,10 @@
 //! This is harmless if both have the same address. With different addresses, clients reach one
 //! service or the other, which deserves a warning.
 
-use std::collections::HashMap;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use portolan_problems::MAX_PER_KIND;
 use portolan_proto::Rdata;

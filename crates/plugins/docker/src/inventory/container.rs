@@ -4,16 +4,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::actions::InspectionRequest;
-use super::actions::InventoryActions;
-use super::faults::AddressProblem;
-use super::faults::InventoryProblem;
+use super::actions::{InspectionRequest, InventoryActions};
+use super::faults::{AddressProblem, InventoryProblem};
 use super::pending_check::PendingCheck;
 use crate::config::DockerConfig;
 use crate::details::ContainerDetails;
-use crate::model::ContainerId;
-use crate::model::HealthStatus;
-use crate::model::ProcessState;
+use crate::model::{ContainerId, HealthStatus, ProcessState};
 use crate::records::ContainerRecords;
 
 /// The inventory's state for one container.

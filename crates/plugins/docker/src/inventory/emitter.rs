@@ -3,16 +3,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_table::LayerId;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
+use portolan_table::{LayerId, RecordRow, RecordSource, SourceChange};
 
 use super::actions::InventoryActions;
 use super::container::FormerName;
 use crate::config::DockerConfig;
-use crate::model::ContainerId;
-use crate::model::WorkloadKind;
+use crate::model::{ContainerId, WorkloadKind};
 use crate::records::ContainerRecords;
 
 /// Returns the default target addresses of a container: its `own` if names are to point there and

@@ -7,11 +7,7 @@ use super::ContainerInventory;
 use super::actions::InventoryActions;
 use super::pending_check::PendingCheck;
 use crate::labels;
-use crate::model::ContainerEvent;
-use crate::model::ContainerId;
-use crate::model::EventAction;
-use crate::model::HealthStatus;
-use crate::model::ProcessState;
+use crate::model::{ContainerEvent, ContainerId, EventAction, HealthStatus, ProcessState};
 
 /// The maximum time in nanoseconds between two events that arrive out of order. An even older event
 /// means that the engine's clock was set back.

@@ -6,14 +6,10 @@ use std::sync::Arc;
 use portolan_proto::Name;
 
 use super::ContainerInventory;
-use crate::explain::container_match::ContainerMatch;
-use crate::explain::container_match::MatchReason;
+use crate::explain::container_match::{ContainerMatch, MatchReason};
 use crate::flagged::FlaggedName;
-use crate::labels::IgnoredValues;
-use crate::labels::LabelRequest;
-use crate::labels::MisspelledTarget;
-use crate::model::ContainerId;
-use crate::model::WorkloadKind;
+use crate::labels::{IgnoredValues, LabelRequest, MisspelledTarget};
+use crate::model::{ContainerId, WorkloadKind};
 
 /// Maximum number of flagged names per container or service that are reported as problems.
 const MAX_FLAGGED: usize = 5;

@@ -2,18 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::ContainerInventory;
-use super::actions::InspectionRequest;
-use super::actions::InventoryActions;
-use super::container::InspectionState;
-use super::container::TrackedContainer;
-use crate::model::ContainerId;
-use crate::model::HealthStatus;
-use crate::model::InspectionResult;
-use crate::model::ProcessState;
+use super::actions::{InspectionRequest, InventoryActions};
+use super::container::{InspectionState, TrackedContainer};
+use crate::model::{ContainerId, HealthStatus, InspectionResult, ProcessState};
 
 /// The delay before the first retry of a failed inspection. It doubles with each failure.
 const INITIAL_INSPECT_BACKOFF: Duration = Duration::from_millis(100);

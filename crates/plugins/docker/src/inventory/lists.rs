@@ -8,10 +8,7 @@ use super::actions::InventoryActions;
 use super::limits::MAX_CONTAINERS;
 use crate::labels;
 use crate::list::ContainerList;
-use crate::model::ContainerId;
-use crate::model::HealthStatus;
-use crate::model::ObservedContainer;
-use crate::model::ProcessState;
+use crate::model::{ContainerId, HealthStatus, ObservedContainer, ProcessState};
 use crate::swarm::SwarmService;
 
 impl ContainerInventory {

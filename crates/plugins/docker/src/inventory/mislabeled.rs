@@ -4,12 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::faults::LabelDiagnostics;
-use super::faults::MislabeledWorkload;
-use crate::model::ContainerEvent;
-use crate::model::ContainerId;
-use crate::model::EventAction;
-use crate::model::WorkloadKind;
+use super::faults::{LabelDiagnostics, MislabeledWorkload};
+use crate::model::{ContainerEvent, ContainerId, EventAction, WorkloadKind};
 
 /// The containers with invalid labels, by ID.
 #[derive(Debug, Default)]

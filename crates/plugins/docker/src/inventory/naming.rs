@@ -7,9 +7,7 @@ use super::ContainerInventory;
 use super::container::FormerName;
 use super::faults::LabelDiagnostics;
 use super::limits::MAX_LINGER;
-use crate::model::ContainerId;
-use crate::model::NamingInputs;
-use crate::model::ProcessState;
+use crate::model::{ContainerId, NamingInputs, ProcessState};
 use crate::records::ContainerRecords;
 use crate::screening;
 

@@ -4,8 +4,7 @@
 //! sends nothing when the check ends. So the container is inspected until its health log has the
 //! result.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The maximum wait for a result: twice the default timeout of a health check.
 const MAX_WAIT: Duration = Duration::from_mins(1);

@@ -4,10 +4,8 @@
 //! longer on a busy machine, its list still shows the container as running, so such a list is
 //! ignored for that container.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use super::limits::MAX_CONTAINERS;
 use crate::model::ContainerId;

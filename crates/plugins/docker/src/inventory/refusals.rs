@@ -5,8 +5,7 @@
 //! once a retry succeeds.
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::model::ContainerId;
 

@@ -5,24 +5,18 @@
 //! They are removed by the first list after the linger time, since a task may be running again by
 //! then.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::actions::InventoryActions;
-use super::actions::ServingNotice;
+use super::actions::{InventoryActions, ServingNotice};
 use super::emitter::RowEmitter;
-use super::faults::InventoryProblem;
-use super::faults::LabelDiagnostics;
-use super::faults::MislabeledWorkload;
+use super::faults::{InventoryProblem, LabelDiagnostics, MislabeledWorkload};
 use super::limits::MAX_LINGER;
 use crate::config::DockerConfig;
-use crate::labels::LabelTarget;
-use crate::labels::MAX_TARGETS;
-use crate::model::ContainerId;
-use crate::model::WorkloadKind;
+use crate::labels::{LabelTarget, MAX_TARGETS};
+use crate::model::{ContainerId, WorkloadKind};
 use crate::records::ContainerRecords;
 use crate::screening;
 use crate::swarm::SwarmService;
@@ -286,10 +280,8 @@ mod tests {
     use portolan_table::LayerId;
 
     use super::*;
-    use crate::EngineEndpoint;
-    use crate::clock;
     use crate::inventory::ContainerInventory;
-    use crate::swarm;
+    use crate::{EngineEndpoint, clock, swarm};
 
     #[test]
     fn stopped_host_network_service_is_removed_by_the_first_list_after_linger() {

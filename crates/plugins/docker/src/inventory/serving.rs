@@ -4,14 +4,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::ContainerInventory;
-use super::actions::InventoryActions;
-use super::actions::ServingNotice;
+use super::actions::{InventoryActions, ServingNotice};
 use super::container::ServedContainer;
-use super::emitter::RowEmitter;
-use super::emitter::default_addresses;
+use super::emitter::{RowEmitter, default_addresses};
 use super::limits::MAX_LINGER;
-use crate::model::ContainerId;
-use crate::model::ProcessState;
+use crate::model::{ContainerId, ProcessState};
 
 /// Maximum number of a container's previous names that linger at the same time.
 pub(super) const MAX_FORMER_NAMES: usize = 8;

@@ -1,9 +1,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use portolan_table::LayerId;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
+use portolan_table::{LayerId, RecordRow, RecordSource};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -13,14 +11,10 @@ use super::*;
 use crate::details::ContainerDetails;
 use crate::endpoint::EngineEndpoint;
 use crate::list::ContainerList;
-use crate::model::ContainerEvent;
-use crate::model::EventAction;
-use crate::model::HealthStatus;
-use crate::model::InspectionResult;
-use crate::model::Labels;
-use crate::model::ObservedContainer;
-use crate::model::ProcessState;
-use crate::model::WorkloadKind;
+use crate::model::{
+    ContainerEvent, EventAction, HealthStatus, InspectionResult, Labels, ObservedContainer,
+    ProcessState, WorkloadKind,
+};
 
 mod networks;
 mod patterns;

@@ -8,8 +8,7 @@ use std::borrow::Cow;
 use portolan_text::words;
 
 use super::problems::MAX_LABEL_TEXT;
-use crate::model::Labels;
-use crate::model::NamingInputs;
+use crate::model::{Labels, NamingInputs};
 
 /// The hosts found in one Caddy label.
 #[derive(Debug, PartialEq, Eq)]

@@ -6,21 +6,14 @@ use std::sync::Arc;
 
 use portolan_proto::Name;
 use portolan_table::LayerId;
-use portolan_text::NamePattern;
-use portolan_text::PatternSegment;
-use portolan_text::Placeholder;
+use portolan_text::{NamePattern, PatternSegment, Placeholder};
 
 use crate::details::ContainerDetails;
-use crate::labels::LabelOptions;
-use crate::labels::LabelRequest;
-use crate::labels::LabelTarget;
-use crate::labels::MAX_TARGETS;
-use crate::labels::MAX_TTL;
-use crate::labels::has_names;
 use crate::labels::problems::MAX_PROBLEMS;
-use crate::labels::read;
-use crate::model::Labels;
-use crate::model::NamingInputs;
+use crate::labels::{
+    LabelOptions, LabelRequest, LabelTarget, MAX_TARGETS, MAX_TTL, has_names, read,
+};
+use crate::model::{Labels, NamingInputs};
 use crate::pattern::DerivedNames;
 
 /// Small enough for a short input to exceed it.

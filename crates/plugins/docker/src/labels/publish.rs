@@ -4,15 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use portolan_text::unquoted;
-use portolan_text::words;
+use portolan_proto::{Name, Rtype};
+use portolan_text::{unquoted, words};
 
-use super::problems::IgnoredValues;
-use super::problems::bounded;
-use super::target::LabelTarget;
-use super::target::read_target;
+use super::problems::{IgnoredValues, bounded};
+use super::target::{LabelTarget, read_target};
 use crate::model::Labels;
 
 /// Label that says whether the names of a container are published, and by which publishers.

@@ -6,8 +6,7 @@ use portolan_proto::Name;
 use portolan_text::words;
 
 use super::misspelled;
-use super::problems::IgnoredValues;
-use super::problems::bounded;
+use super::problems::{IgnoredValues, bounded};
 use crate::network::ContainerNetworks;
 
 /// The destination of a container's names, as set by its target label.

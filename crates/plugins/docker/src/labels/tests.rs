@@ -1,8 +1,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::problems::MAX_LABEL_TEXT;
-use super::problems::MAX_PROBLEMS;
+use super::problems::{MAX_LABEL_TEXT, MAX_PROBLEMS};
 use super::target::MAX_TARGETS;
 use super::*;
 use crate::details::ContainerDetails;
@@ -417,9 +416,7 @@ fn sites_of_caddy_name_a_container() {
 
 /// Returns patterns that put the container's name into each of `zones`.
 fn derived(zones: &[&str]) -> DerivedNames {
-    use portolan_text::NamePattern;
-    use portolan_text::PatternSegment;
-    use portolan_text::Placeholder;
+    use portolan_text::{NamePattern, PatternSegment, Placeholder};
 
     let pattern = |zone: &&str| {
         let zone = PatternSegment::Text(format!(".{zone}"));

@@ -9,8 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use crate::client::EngineClient;
 use crate::error::EngineError;
 use crate::inventory::InspectionRequest;
-use crate::model::ContainerId;
-use crate::model::InspectionResult;
+use crate::model::{ContainerId, InspectionResult};
 
 /// A queue that runs one connection's inspections with limited concurrency.
 pub(super) struct InspectionQueue {

@@ -1,7 +1,6 @@
 //! Schedules requests for an engine's container list.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 

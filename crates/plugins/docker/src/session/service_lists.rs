@@ -3,8 +3,7 @@
 //! Tasks on other nodes produce no events, and start some time after their service's event. So
 //! lists are fetched often after a change, and less and less often without one.
 
-use std::time::Duration;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 
@@ -12,8 +11,7 @@ use super::lists::RELIST_DELAY;
 use crate::client::EngineClient;
 use crate::clock::sleep_until;
 use crate::error::EngineError;
-use crate::model::ContainerEvent;
-use crate::model::EventAction;
+use crate::model::{ContainerEvent, EventAction};
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
 

@@ -1,16 +1,14 @@
 //! Handles the result of a request for the list of Swarm services.
 
-use super::service_lists::ServiceListOutcome;
-use super::service_lists::ServiceListScheduler;
+use super::service_lists::{ServiceListOutcome, ServiceListScheduler};
 use crate::clock::now;
 use crate::error::EngineError;
 use crate::inventory::InventoryActions;
-use crate::problems::PLUGIN;
-use crate::problems::SWARM_FAILS;
-use crate::problems::{self};
+use crate::problems::{
+    PLUGIN, SWARM_FAILS, {self},
+};
 use crate::swarm::SwarmService;
-use crate::watcher::EngineWatcher;
-use crate::watcher::SessionEnd;
+use crate::watcher::{EngineWatcher, SessionEnd};
 
 impl EngineWatcher {
     /// Applies a list of services and returns the remaining actions. An engine that is not a

@@ -3,11 +3,9 @@
 
 use portolan_proto::Name;
 
-use super::Hosts;
-use super::MAX_FILE_SIZE;
-use super::parse::HostsParseOptions;
-use super::parse::parse_lines;
+use super::parse::{HostsParseOptions, parse_lines};
 use super::task::target;
+use super::{Hosts, MAX_FILE_SIZE};
 use crate::paths;
 use crate::paths::PathListing;
 
@@ -96,8 +94,7 @@ fn search<'l>(
 
 #[cfg(test)]
 mod tests {
-    use portolan_corefile::position::Located;
-    use portolan_corefile::position::SourcePosition;
+    use portolan_corefile::position::{Located, SourcePosition};
 
     use super::*;
 

@@ -1,16 +1,10 @@
 //! Prometheus metrics for hosts files.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
-use prometheus::Gauge;
-use prometheus::IntGauge;
-use prometheus::IntGaugeVec;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{Gauge, IntGauge, IntGaugeVec, Opts, Registry};
 
 /// The metrics of all `hosts` directives. Clones share the same metrics.
 #[derive(Clone, Debug)]

@@ -6,14 +6,10 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use portolan_proto::HostNameError;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{HostNameError, Name, Rdata};
 use portolan_table::RecordRow;
 
 use crate::hosts::Hosts;

@@ -1,13 +1,10 @@
 //! Reports the lines of hosts files that are ignored or suspicious.
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
 use super::parse::ParsedHosts;
-use crate::problems::BAD_HOSTS_LINES;
-use crate::problems::DOUBTFUL_FILE;
-use crate::problems::with_restart;
+use crate::problems::{BAD_HOSTS_LINES, DOUBTFUL_FILE, with_restart};
 use crate::target::MonitorConfig;
 
 /// Raises or clears the problems of one file. `position` converts a line number to `FILE:LINE`.

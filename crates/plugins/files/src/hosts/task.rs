@@ -4,38 +4,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_problems::ProblemReporter;
-use portolan_table::ChangeBatch;
-use portolan_table::LayerId;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
+use portolan_table::{ChangeBatch, LayerId, RecordSource, SourceChange};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::debug;
-use tracing::info;
+use tracing::{debug, info};
 
-use crate::follow::FileMonitor;
-use crate::follow::ScanResult;
-use crate::follow::spawn;
-use crate::hosts::Hosts;
-use crate::hosts::HostsMetrics;
-use crate::hosts::MAX_FILE_SIZE;
-use crate::hosts::MAX_FILES;
+use crate::follow::{FileMonitor, ScanResult, spawn};
 use crate::hosts::metrics::FileGauges;
-use crate::hosts::parse::HostsParseOptions;
-use crate::hosts::parse::ParsedHosts;
-use crate::hosts::parse::parse_file;
-use crate::hosts::parse::parse_lines;
-use crate::hosts::report;
-use crate::paths::DirectoryMode;
-use crate::paths::FileSelection;
-use crate::paths::NULL_DEVICE;
+use crate::hosts::parse::{HostsParseOptions, ParsedHosts, parse_file, parse_lines};
+use crate::hosts::{Hosts, HostsMetrics, MAX_FILE_SIZE, MAX_FILES, report};
+use crate::paths::{DirectoryMode, FileSelection, NULL_DEVICE};
 use crate::problems;
-use crate::sink::BatchSink;
-use crate::sink::FileTaskHandle;
+use crate::sink::{BatchSink, FileTaskHandle};
 use crate::stopped::FileTaskError;
-use crate::target::MonitorConfig;
-use crate::target::path_texts;
+use crate::target::{MonitorConfig, path_texts};
 
 /// A task that keeps the rows of one `hosts` directive in sync with its files.
 #[derive(Debug)]

@@ -1,7 +1,6 @@
 //! Maps inotify events to subscribers, and tracks which files are being written.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Instant;

@@ -7,17 +7,12 @@ use std::time::Duration;
 
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::host_ip::HostAddresses;
-use portolan_corefile::host_ip::host_of_environment;
-use portolan_corefile::host_ip::read_host;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
+use portolan_corefile::form::{DirectiveForm, PropertyForm};
+use portolan_corefile::host_ip::{HostAddresses, host_of_environment, read_host};
+use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
-use portolan_corefile::values::parse_ttl;
-use portolan_corefile::values::read_ttl;
+use portolan_corefile::values::{parse_ttl, read_ttl};
 use portolan_corefile::words::ArgumentCursor;
 
 /// The syntax of the directive.

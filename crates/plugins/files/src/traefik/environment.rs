@@ -4,15 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
-use tracing::info;
-use tracing::warn;
+use portolan_problems::{Problem, ProblemReporter};
+use tracing::{info, warn};
 
-use super::PLUGIN;
-use super::env_file;
 use super::env_file::EnvFile;
 use super::inputs::EnvVariables;
+use super::{PLUGIN, env_file};
 use crate::follow::FileMonitor;
 use crate::problems::BAD_ENV_LINES;
 use crate::stopped::FileTaskError;

@@ -1,11 +1,7 @@
 //! Prometheus metrics for Traefik files.
 
 use portolan_proto::Rtype;
-use prometheus::IntCounter;
-use prometheus::IntCounterVec;
-use prometheus::IntGauge;
-use prometheus::Opts;
-use prometheus::Registry;
+use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 /// The metrics of all `traefik-externals` directives. Clones share the same metrics.
 #[derive(Clone, Debug)]

@@ -2,8 +2,7 @@
 //!
 //! A name that is in several files is counted once, and the total number of names is limited.
 
-use std::collections::BTreeMap;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use portolan_proto::Name;

@@ -1,22 +1,14 @@
 //! Reports the files, routers and names of a `traefik-externals` directive that are not served.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 use tracing::warn;
 
-use super::MAX_NAMES;
-use super::PLUGIN;
-use super::routers::ParsedRouters;
-use super::routers::RouterError;
-use super::routers::TraefikFileError;
-use crate::problems::BAD_TRAEFIK_FILE;
-use crate::problems::BAD_TRAEFIK_ROUTERS;
-use crate::problems::DOUBTFUL_FILE;
-use crate::problems::FILE_TOO_LARGE;
+use super::routers::{ParsedRouters, RouterError, TraefikFileError};
+use super::{MAX_NAMES, PLUGIN};
+use crate::problems::{BAD_TRAEFIK_FILE, BAD_TRAEFIK_ROUTERS, DOUBTFUL_FILE, FILE_TOO_LARGE};
 
 /// The reporter of problems in the content of Traefik files.
 #[derive(Debug, Default)]

@@ -4,12 +4,7 @@ use std::path::Path;
 
 use portolan_proto::Name;
 
-use super::EnvVariables;
-use super::MAX_FILE_SIZE;
-use super::TraefikExternals;
-use super::env_file;
-use super::process_variables;
-use super::routers;
+use super::{EnvVariables, MAX_FILE_SIZE, TraefikExternals, env_file, process_variables, routers};
 
 /// Returns the name of the router in the file `path` whose rule contains `name`, if any. Blocks.
 pub fn router_with(config: &TraefikExternals, path: &str, name: &Name) -> Option<String> {

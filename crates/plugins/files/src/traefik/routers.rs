@@ -1,21 +1,12 @@
 //! Extracts the host names from the routers of one Traefik file.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
-use portolan_gotemplate::Template;
-use portolan_gotemplate::TemplateError;
-use portolan_gotemplate::UnresolvedValue;
-use portolan_gotemplate::UnresolvedValues;
-use portolan_gotemplate::is_marker;
+use portolan_gotemplate::{Template, TemplateError, UnresolvedValue, UnresolvedValues, is_marker};
 use portolan_proto::Name;
-use portolan_traefik_rule::InvalidHostName;
-use portolan_traefik_rule::RouterRule;
-use portolan_traefik_rule::RuleError;
-use portolan_yaml::TooComplexError;
-use portolan_yaml::YamlDocument;
-use portolan_yaml::YamlError;
+use portolan_traefik_rule::{InvalidHostName, RouterRule, RuleError};
+use portolan_yaml::{TooComplexError, YamlDocument, YamlError};
 
 use super::inputs::EnvVariables;
 

@@ -8,42 +8,27 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_table::ChangeBatch;
-use portolan_table::RecordRow;
-use portolan_table::RecordSource;
-use portolan_table::SourceChange;
-use tokio::sync::mpsc;
-use tokio::sync::watch;
+use portolan_table::{ChangeBatch, RecordRow, RecordSource, SourceChange};
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
 
-use super::EXCLUDED;
-use super::EXTENSIONS;
-use super::MAX_FILE_SIZE;
-use super::MAX_FILES;
-use super::PLUGIN;
-use super::TraefikExternals;
-use super::TraefikInputs;
-use super::TraefikMetrics;
 use super::environment::TemplateEnvironment;
 use super::metrics::TraefikGauges;
 use super::name_index::NameIndex;
 use super::report::TraefikReporter;
-use super::routers;
-use super::routers::ParsedRouters;
-use super::routers::TraefikFileError;
-use crate::follow::FileMonitor;
-use crate::follow::ScanResult;
-use crate::follow::spawn;
-use crate::paths::DirectoryMode;
-use crate::paths::FileSelection;
+use super::routers::{ParsedRouters, TraefikFileError};
+use super::{
+    EXCLUDED, EXTENSIONS, MAX_FILE_SIZE, MAX_FILES, PLUGIN, TraefikExternals, TraefikInputs,
+    TraefikMetrics, routers,
+};
+use crate::follow::{FileMonitor, ScanResult, spawn};
+use crate::paths::{DirectoryMode, FileSelection};
 use crate::problems;
-use crate::sink::BatchSink;
-use crate::sink::FileTaskHandle;
+use crate::sink::{BatchSink, FileTaskHandle};
 use crate::stopped::FileTaskError;
-use crate::target::MonitorConfig;
-use crate::target::path_texts;
+use crate::target::{MonitorConfig, path_texts};
 
 /// A task that keeps the rows of one `traefik-externals` directive in sync with its files.
 #[derive(Debug)]

@@ -8,8 +8,7 @@ use std::time::Duration;
 use portolan_proto::Name;
 use portolan_zone::MAX_OCTETS;
 
-use crate::paths::DirectoryMode;
-use crate::paths::FileSelection;
+use crate::paths::{DirectoryMode, FileSelection};
 use crate::target::MonitorConfig;
 use crate::zones::MAX_FILES;
 

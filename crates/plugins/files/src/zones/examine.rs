@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use portolan_zone::ParseError;
-use portolan_zone::ZoneWarning;
+use portolan_zone::{ParseError, ZoneWarning};
 
 use crate::paths;
 use crate::paths::PathListing;

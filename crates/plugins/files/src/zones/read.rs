@@ -5,11 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_zone::InputFile;
-use portolan_zone::LoadedZone;
-use portolan_zone::ParseError;
-use portolan_zone::Zone;
-use portolan_zone::disk;
+use portolan_zone::{InputFile, LoadedZone, ParseError, Zone, disk};
 
 /// The result of reading one zone from its files.
 #[derive(Debug)]

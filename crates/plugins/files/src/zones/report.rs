@@ -2,22 +2,15 @@
 
 use std::sync::Arc;
 
-use portolan_problems::MAX_PER_KIND;
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{MAX_PER_KIND, Problem, ProblemReporter};
 use portolan_proto::Name;
-use portolan_zone::ParseError;
-use portolan_zone::WarningKind;
-use portolan_zone::ZoneWarning;
+use portolan_zone::{ParseError, WarningKind, ZoneWarning};
 use tracing::warn;
 
-use crate::problems::BAD_ZONE_FILE;
-use crate::problems::BAD_ZONE_RECORDS;
-use crate::problems::DOUBTFUL_FILE;
-use crate::problems::DUPLICATE_ZONE_FILE;
-use crate::problems::FILE_MISSING;
-use crate::problems::ZONE_MISSING;
-use crate::problems::{self};
+use crate::problems::{
+    BAD_ZONE_FILE, BAD_ZONE_RECORDS, DOUBTFUL_FILE, DUPLICATE_ZONE_FILE, FILE_MISSING,
+    ZONE_MISSING, {self},
+};
 use crate::state::PathError;
 use crate::target::MonitorConfig;
 

@@ -1,35 +1,24 @@
 //! The task that monitors the zone files of one directive.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portolan_proto::Name;
-use portolan_zone::LoadedZone;
-use portolan_zone::ParseError;
-use portolan_zone::Unavailable;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
+use portolan_zone::{LoadedZone, ParseError, Unavailable, Zone, ZoneMap};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::blocking::blocking;
-use crate::follow::FileMonitor;
-use crate::follow::spawn;
+use crate::follow::{FileMonitor, spawn};
 use crate::problems;
 use crate::state::PathError;
 use crate::stopped::FileTaskError;
-use crate::zones::ZoneFileConfig;
-use crate::zones::ZoneNaming;
-use crate::zones::read::ZoneReadResult;
-use crate::zones::read::read;
-use crate::zones::report::DuplicateZoneFile;
-use crate::zones::report::ZoneFileReporter;
-use crate::zones::version::ZoneFileVersion;
-use crate::zones::version::ZoneReload;
+use crate::zones::read::{ZoneReadResult, read};
+use crate::zones::report::{DuplicateZoneFile, ZoneFileReporter};
+use crate::zones::version::{ZoneFileVersion, ZoneReload};
+use crate::zones::{ZoneFileConfig, ZoneNaming};
 
 /// A task that keeps the zones of one directive in sync with their files.
 #[derive(Debug)]

@@ -1,9 +1,7 @@
 //! Decides which serial a zone is served with after its files have changed. No I/O happens here.
 
 use portolan_proto::Rtype;
-use portolan_zone::SerialState;
-use portolan_zone::Zone;
-use portolan_zone::is_newer;
+use portolan_zone::{SerialState, Zone, is_newer};
 
 /// The content digest and serial of a served zone.
 #[derive(Clone, Copy, Debug)]

@@ -2,21 +2,14 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::DesiredRecord;
-use portolan_table::Precedence;
-use portolan_table::RecordRow;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{DesiredRecord, Precedence, RecordRow};
 use tokio::time::Instant;
 
 use crate::directive::K8sGateway;
 use crate::kind::ResourceKind;
-use crate::object::KubeObject;
-use crate::object::ObjectKey;
-use crate::object::ObjectSpec;
-use crate::outcome::ObjectOmission;
-use crate::outcome::ObjectRecords;
-use crate::outcome::OmissionReason;
+use crate::object::{KubeObject, ObjectKey, ObjectSpec};
+use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
 use crate::reader::MAX_NAMES;
 
 /// A Kubernetes object with its evaluated names and its hold and linger timers.

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use portolan_table::RecordRow;
 use proptest::prelude::*;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::object::KubeObject;

@@ -3,20 +3,11 @@
 use portolan_text::LabelSelector;
 use serde_json::Value;
 
-use super::AllowedNamespaces;
-use super::DnsEndpointRecord;
-use super::GatewayListener;
-use super::KeyValuePairs;
-use super::KubeObject;
-use super::ListenerSelector;
-use super::ObjectKey;
-use super::ObjectSpec;
-use super::RouteParent;
-use super::ServiceSpec;
-use super::SliceEndpoint;
-use super::StringList;
-use crate::kind::GATEWAY_API;
-use crate::kind::ResourceKind;
+use super::{
+    AllowedNamespaces, DnsEndpointRecord, GatewayListener, KeyValuePairs, KubeObject,
+    ListenerSelector, ObjectKey, ObjectSpec, RouteParent, ServiceSpec, SliceEndpoint, StringList,
+};
+use crate::kind::{GATEWAY_API, ResourceKind};
 
 impl KubeObject {
     pub(crate) fn read(kind: ResourceKind, json: &Value) -> Self {

@@ -2,15 +2,12 @@
 
 use std::slice;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 
-use super::MAX_NAMES;
-use super::ObjectReader;
+use super::{MAX_NAMES, ObjectReader};
 use crate::object::DnsEndpointRecord;
 use crate::outcome::OmissionReason;
-use crate::records::ZoneRecord;
-use crate::records::rdata;
+use crate::records::{ZoneRecord, rdata};
 
 impl ObjectReader<'_> {
     /// Adds the records of a DNSEndpoint.

@@ -2,11 +2,9 @@
 
 use portolan_proto::Name;
 
-use super::MAX_NAMES;
-use super::ObjectReader;
+use super::{MAX_NAMES, ObjectReader};
 use crate::kind::ResourceKind;
-use crate::outcome::ObjectOmission;
-use crate::outcome::OmissionReason;
+use crate::outcome::{ObjectOmission, OmissionReason};
 
 impl ObjectReader<'_> {
     /// Returns the host names of an Ingress or a route, from the source that the annotation

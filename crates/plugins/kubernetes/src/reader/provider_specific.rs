@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use portolan_table::MAX_PROPERTIES;
-use portolan_table::MAX_PROPERTY_LENGTH;
+use portolan_table::{MAX_PROPERTIES, MAX_PROPERTY_LENGTH};
 
 use super::ObjectReader;
 use crate::outcome::OmissionReason;

@@ -2,17 +2,12 @@
 
 use portolan_proto::Name;
 
-use super::ObjectReader;
-use super::select;
+use super::{ObjectReader, select};
 use crate::kind::ResourceKind;
-use crate::object::AllowedNamespaces;
-use crate::object::GatewayListener;
-use crate::object::KubeObject;
-use crate::object::ObjectKey;
-use crate::object::ObjectSpec;
-use crate::object::RouteParent;
-use crate::outcome::ObjectOmission;
-use crate::outcome::OmissionReason;
+use crate::object::{
+    AllowedNamespaces, GatewayListener, KubeObject, ObjectKey, ObjectSpec, RouteParent,
+};
+use crate::outcome::{ObjectOmission, OmissionReason};
 
 impl<'a> ObjectReader<'a> {
     /// Adds the names of a route.

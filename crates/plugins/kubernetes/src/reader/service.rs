@@ -4,12 +4,8 @@ use portolan_proto::Name;
 
 use super::ObjectReader;
 use crate::kind::ResourceKind;
-use crate::object::KubeObject;
-use crate::object::ObjectSpec;
-use crate::object::ServiceSpec;
-use crate::object::SliceEndpoint;
-use crate::outcome::ObjectOmission;
-use crate::outcome::OmissionReason;
+use crate::object::{KubeObject, ObjectSpec, ServiceSpec, SliceEndpoint};
+use crate::outcome::{ObjectOmission, OmissionReason};
 
 impl<'a> ObjectReader<'a> {
     /// Adds the names of a Service.

@@ -1,16 +1,13 @@
 //! Determines the targets of an object's names.
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_target::AddressTarget;
-use portolan_target::alias;
+use portolan_proto::{Name, Rdata};
+use portolan_target::{AddressTarget, alias};
 
 use super::ObjectReader;
 use super::names::items;
 use crate::kind::ResourceKind;
 use crate::object::KubeObject;
-use crate::outcome::ObjectOmission;
-use crate::outcome::OmissionReason;
+use crate::outcome::{ObjectOmission, OmissionReason};
 
 /// The addresses and aliases that a group of names resolves to.
 #[derive(Default)]

@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use portolan_problems::ProblemReporter;
-use tracing::debug;
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::KubernetesTask;
 use crate::directive::PLUGIN;
-use crate::handle::KubernetesHandle;
-use crate::handle::KubernetesSourceError;
+use crate::handle::{KubernetesHandle, KubernetesSourceError};
 use crate::inventory::InventoryEntry;
 use crate::problems;
 use crate::watcher::WatcherState;

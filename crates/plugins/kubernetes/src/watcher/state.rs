@@ -1,14 +1,11 @@
 //! The connection states of watchers, and the logs and metrics that summarize them per client.
 
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use portolan_problems::ProblemReporter;
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
-use tracing::info;
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::api::ApiServerClient;
 use crate::directive::PLUGIN;

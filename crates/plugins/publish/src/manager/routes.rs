@@ -2,14 +2,10 @@
 
 use std::future::ready;
 
-use portolan_telemetry::admin::AdminResponse;
-use portolan_telemetry::admin::AdminRoute;
-use portolan_telemetry::admin::EndpointKind;
-use portolan_telemetry::admin::RouteAccess;
-use portolan_telemetry::admin::RouteHandler;
-use portolan_telemetry::admin::RouteMethod;
-use portolan_telemetry::readiness::Readiness;
-use portolan_telemetry::readiness::ReadinessStatus;
+use portolan_telemetry::admin::{
+    AdminResponse, AdminRoute, EndpointKind, RouteAccess, RouteHandler, RouteMethod,
+};
+use portolan_telemetry::readiness::{Readiness, ReadinessStatus};
 
 use super::Publishers;
 

@@ -4,19 +4,12 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use portolan_proto::Name;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::Publishers;
-use super::RunningPublisher;
-use crate::explain::PublicationItem;
-use crate::explain::PublishFailure;
-use crate::explain::PublishState;
-use crate::explain::PublisherZoneStatus;
+use super::{Publishers, RunningPublisher};
+use crate::explain::{PublicationItem, PublishFailure, PublishState, PublisherZoneStatus};
 use crate::plan::NameState;
-use crate::report::NameStatus;
-use crate::report::ReportKey;
-use crate::report::ZoneStatus;
+use crate::report::{NameStatus, ReportKey, ZoneStatus};
 
 /// The state of one zone of a publisher, as returned by the API.
 #[derive(Debug, Deserialize, Serialize)]

@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use portolan_proto::Name;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
-use super::Publishers;
-use super::RunningPublisher;
-use crate::explain::PublicationItem;
-use crate::explain::PublishState;
+use super::{Publishers, RunningPublisher};
+use crate::explain::{PublicationItem, PublishState};
 
 /// The time that a request waits for the publishers. The command waits longer for its response.
 const TIMEOUT: Duration = Duration::from_secs(8);

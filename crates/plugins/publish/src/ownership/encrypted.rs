@@ -6,12 +6,7 @@ use std::io::Read as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use flate2::read::GzDecoder;
-use ring::aead::AES_256_GCM;
-use ring::aead::Aad;
-use ring::aead::LessSafeKey;
-use ring::aead::NONCE_LEN;
-use ring::aead::Nonce;
-use ring::aead::UnboundKey;
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 /// The AES key with which external-dns encrypts its ownership records.
 #[derive(Clone, PartialEq, Eq, Hash)]

@@ -3,23 +3,13 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use portolan_proto::Name;
-use ring::aead::AES_256_GCM;
-use ring::aead::Aad;
-use ring::aead::LessSafeKey;
-use ring::aead::NONCE_LEN;
-use ring::aead::Nonce;
-use ring::aead::UnboundKey;
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
-use super::ForeignPublisher;
-use super::OwnershipAffixes;
-use super::OwnershipKey;
-use super::OwnershipNames;
-use super::PUBLISHED_TYPES;
 use super::encrypted::MAX_TEXT_LENGTH;
-use super::owner_id;
-use super::text;
-use super::txt_rdata;
-use super::txt_text;
+use super::{
+    ForeignPublisher, OwnershipAffixes, OwnershipKey, OwnershipNames, PUBLISHED_TYPES, owner_id,
+    text, txt_rdata, txt_text,
+};
 
 const KEY: &[u8] = b"0123456789abcdef0123456789abcdef";
 

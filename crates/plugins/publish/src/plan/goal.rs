@@ -1,22 +1,13 @@
 //! Merges the desired records of all sources into one goal per name.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
-use portolan_table::DesiredRecord;
-use portolan_table::ProviderSpecific;
+use portolan_proto::{Name, Rdata, Rtype};
+use portolan_table::{DesiredRecord, ProviderSpecific};
 
-use super::AddressRange;
-use super::NameState;
-use super::PlanSettings;
-use super::RecordSet;
-use super::SkipReason;
-use super::ZoneContent;
+use super::{AddressRange, NameState, PlanSettings, RecordSet, SkipReason, ZoneContent};
 use crate::ownership;
 
 /// The value that is published instead of addresses that may not be published.

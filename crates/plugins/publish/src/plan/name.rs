@@ -1,23 +1,15 @@
 //! Plans the change for a single name.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rdata, Rtype};
 
-use super::NameChange;
-use super::NameState;
-use super::OwnershipMode;
-use super::OwnershipProof;
-use super::PlanSettings;
-use super::RecordSet;
-use super::RrsetChange;
-use super::SkipReason;
 use super::goal::NameGoal;
-use super::zone_index::RrsetOwner;
-use super::zone_index::ZoneIndex;
+use super::zone_index::{RrsetOwner, ZoneIndex};
+use super::{
+    NameChange, NameState, OwnershipMode, OwnershipProof, PlanSettings, RecordSet, RrsetChange,
+    SkipReason,
+};
 use crate::ownership;
 
 /// Decides how one name has to change, given the zone's content and the settings.

@@ -1,13 +1,11 @@
 //! Property tests of the planner on random zones and desired records.
 
 use portolan_table::Precedence;
-use rand::RngExt as _;
-use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
 
-use super::tests::default_ownership_names;
-use super::tests::settings;
+use super::tests::{default_ownership_names, settings};
 use super::*;
 use crate::model::ModelZone;
 

@@ -3,17 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredRecord;
+use portolan_proto::{Name, Rdata, Rtype};
+use portolan_table::{DesiredBySource, DesiredRecord};
 
-use super::ChangeOp;
-use super::NameState;
-use super::PlanSettings;
-use super::SkipReason;
-use super::ZonePlan;
+use super::{ChangeOp, NameState, PlanSettings, SkipReason, ZonePlan};
 
 /// Adds a desired PTR record for each published address, if PTR is a published type and the reverse
 /// name is in one of the `zones`.

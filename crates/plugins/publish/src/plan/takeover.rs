@@ -1,16 +1,11 @@
 //! Takeover, at the user's request, of records that the publisher did not create.
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 
-use super::NameChange;
-use super::NameState;
-use super::RecordSet;
 use super::goal::NameGoal;
-use super::name::ExistingRrset;
-use super::name::NamePlanner;
-use super::name::NameVerdict;
+use super::name::{ExistingRrset, NamePlanner, NameVerdict};
 use super::zone_index::RrsetOwner;
+use super::{NameChange, NameState, RecordSet};
 
 /// Explains why a proxied record is not taken over. Its origin, once published, stays known.
 const EXPOSES_ORIGIN: &str = ". Cloudflare proxies the record, and a takeover would switch that \

@@ -4,8 +4,7 @@
 //! adopted one, or nothing for no owner. `A - [me]` is an ownership record without its RRset, and
 //! `/60` is a TTL other than 300.
 
-use portolan_table::DesiredRecord;
-use portolan_table::Precedence;
+use portolan_table::{DesiredRecord, Precedence};
 
 use super::*;
 use crate::model::ModelZone;
@@ -197,9 +196,7 @@ fn outcome(
 
 #[test]
 fn only_names_that_we_own_are_changed() {
-    use NameState::Conflict;
-    use NameState::Foreign;
-    use NameState::Manual;
+    use NameState::{Conflict, Foreign, Manual};
     for (case, wanted, existing, expected, state) in [
         (1, "A 1", "", "A 1 [me]", None),
         (2, "A 1", "A 1 [me]", "A 1 [me]", None),

@@ -1,18 +1,10 @@
 //! An index of a zone's RRsets, and the lookup of their owners.
 
-use std::hash::BuildHasher as _;
-use std::hash::RandomState;
+use std::hash::{BuildHasher as _, RandomState};
 
-use portolan_proto::Name;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, RrsetRef, Rtype};
 
-use super::NameState;
-use super::OwnershipProof;
-use super::PlanSettings;
-use super::RecordSet;
-use super::SkipReason;
-use super::ZoneContent;
+use super::{NameState, OwnershipProof, PlanSettings, RecordSet, SkipReason, ZoneContent};
 use crate::ownership;
 
 /// An index over the RRsets of a listed zone that also determines who owns each.

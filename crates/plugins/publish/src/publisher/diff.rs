@@ -2,11 +2,7 @@
 
 use portolan_proto::Rtype;
 
-use crate::plan::ChangeOp;
-use crate::plan::NameChange;
-use crate::plan::PlanSettings;
-use crate::plan::RecordSet;
-use crate::plan::RrsetChange;
+use crate::plan::{ChangeOp, NameChange, PlanSettings, RecordSet, RrsetChange};
 
 /// The differences in one RRset, formatted for the dry-run log.
 #[derive(Debug)]

@@ -3,22 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_table::JobLeader;
-use portolan_table::PeerPublishState;
-use portolan_table::PublisherElection;
+use portolan_table::{JobLeader, PeerPublishState, PublisherElection};
 use ring::digest;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::ManagedZone;
-use super::Publisher;
+use super::{ManagedZone, Publisher};
 use crate::history::ChangeHistory;
-use crate::plan::ChangeOp;
-use crate::plan::NameState;
-use crate::plan::SkipReason;
-use crate::plan::ZonePlan;
-use crate::provider::NameLookups;
-use crate::provider::Provider;
+use crate::plan::{ChangeOp, NameState, SkipReason, ZonePlan};
+use crate::provider::{NameLookups, Provider};
 use crate::report::ZoneStatus;
 
 /// A publisher's candidacy in the cluster's leader election. Dropping it withdraws the offer to

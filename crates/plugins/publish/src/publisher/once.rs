@@ -7,12 +7,9 @@ use portolan_proto::Name;
 use portolan_table::DesiredBySource;
 use tokio::sync::watch;
 
-use super::ManagedZone;
-use super::Publisher;
+use super::{ManagedZone, Publisher};
 use crate::ownership::PUBLISHED_TYPES;
-use crate::plan::DeletionLimit;
-use crate::plan::NameState;
-use crate::plan::SyncPolicy;
+use crate::plan::{DeletionLimit, NameState, SyncPolicy};
 use crate::provider::Provider;
 
 /// The result of a single publishing run. When zones differ, the later variant prevails.

@@ -1,25 +1,18 @@
 //! Tracks the public address, both as the `target` and in the records that contain it.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
+use portolan_proto::{Name, Rdata};
 use portolan_table::DesiredRecord;
-use portolan_target::AddressTarget;
-use portolan_target::PublicAddresses;
-use portolan_target::PublicRecord;
-use portolan_target::RecordSyncState;
+use portolan_target::{AddressTarget, PublicAddresses, PublicRecord, RecordSyncState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Publisher;
-use crate::plan::NameState;
-use crate::plan::SkipReason;
-use crate::plan::{self};
+use crate::plan::{
+    NameState, SkipReason, {self},
+};
 
 /// A publisher's subscription to the public address, and the state needed to report the records
 /// that contain it.

@@ -7,21 +7,11 @@ use portolan_proto::Name;
 use portolan_table::DesiredRecord;
 use tokio::time::Instant;
 
-use super::CycleResult;
-use super::ManagedZone;
-use super::Publisher;
 use super::public::before_changes;
+use super::{CycleResult, ManagedZone, Publisher};
 use crate::error::PublishError;
-use crate::plan::ChangeOp;
-use crate::plan::NameState;
-use crate::plan::SkipReason;
-use crate::plan::ZonePlan;
-use crate::plan::keep_pointers;
-use crate::plan::plan;
-use crate::provider::ApplyResult;
-use crate::provider::ChangeOutcome;
-use crate::provider::NameLookups;
-use crate::provider::Provider;
+use crate::plan::{ChangeOp, NameState, SkipReason, ZonePlan, keep_pointers, plan};
+use crate::provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
 
 /// Maximum number of times that one cycle lists a zone that keeps changing concurrently.
 const MAX_ROUNDS: usize = 3;

@@ -1,34 +1,19 @@
 //! A publisher's output: log lines, reports and gauges.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_table::DesiredBySource;
-use portolan_table::DesiredRecord;
-use portolan_table::Precedence;
+use portolan_proto::{Name, Rdata};
+use portolan_table::{DesiredBySource, DesiredRecord, Precedence};
 
-use super::CycleResult;
-use super::ManagedZone;
-use super::Publisher;
-use super::diff::RrsetDiff;
-use super::diff::diffs;
-use super::wall_clock;
-use crate::plan::ChangeOp;
-use crate::plan::NameChange;
-use crate::plan::NameState;
-use crate::plan::RecordSet;
-use crate::plan::SkipReason;
-use crate::plan::ZonePlan;
+use super::diff::{RrsetDiff, diffs};
+use super::{CycleResult, ManagedZone, Publisher, wall_clock};
+use crate::plan::{ChangeOp, NameChange, NameState, RecordSet, SkipReason, ZonePlan};
 use crate::provider::Provider;
-use crate::report::NameStatus;
-use crate::report::NameStatusList;
-use crate::report::problems;
 use crate::report::problems::PublishDemand;
+use crate::report::{NameStatus, NameStatusList, problems};
 
 impl<P: Provider> Publisher<P> {
     /// Makes a zone's current report available to the console and the API.

@@ -6,8 +6,7 @@
 use std::collections::BTreeSet;
 
 use portolan_proto::Name;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use super::Publisher;
 use crate::provider::Provider;

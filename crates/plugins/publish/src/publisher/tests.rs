@@ -1,30 +1,19 @@
 //! Tests of a publisher's behavior across cycles.
 
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_table::DesiredState;
-use portolan_table::JobLeader;
-use portolan_table::Precedence;
-use portolan_table::PublisherElection;
-use portolan_table::RecordSource;
+use portolan_proto::{Rcode, Rtype};
+use portolan_table::{DesiredState, JobLeader, Precedence, PublisherElection, RecordSource};
 use portolan_zone::Zone;
 use prometheus::Registry;
 
 use super::*;
 use crate::model::ModelZone;
-use crate::plan::DeletionLimit;
-use crate::plan::plan;
-use crate::plan::tests::desired;
-use crate::plan::tests::settings;
-use crate::provider::ApplyResult;
-use crate::provider::ChangeOutcome;
-use crate::provider::NameLookups;
+use crate::plan::tests::{desired, settings};
+use crate::plan::{DeletionLimit, plan};
+use crate::provider::{ApplyResult, ChangeOutcome, NameLookups};
 use crate::rfc2136::update::DynamicUpdate;
 
 /// A fake provider that allows no zone transfers. Clones share the zone.

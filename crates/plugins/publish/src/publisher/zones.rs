@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::ManagedZone;
-use super::Publisher;
+use super::{ManagedZone, Publisher};
 use crate::provider::Provider;
 
 /// The interval at which the provider is queried for its zones.

@@ -4,20 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_problems::MAX_PER_KIND;
-use portolan_problems::Problem;
-use portolan_problems::ProblemKind;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{MAX_PER_KIND, Problem, ProblemKind, ProblemReporter};
 use portolan_proto::Name;
 
-use super::NameStatus;
-use super::ReportKey;
-use super::ZoneStatus;
+use super::{NameStatus, ReportKey, ZoneStatus};
 use crate::error::PublishError;
-use crate::plan::NO_ZONE_REASONS;
-use crate::plan::NameScope;
-use crate::plan::NameState;
-use crate::plan::OTHER_TYPE;
+use crate::plan::{NO_ZONE_REASONS, NameScope, NameState, OTHER_TYPE};
 
 pub(crate) const FAILS: ProblemKind = ProblemKind::warning("publish_fails");
 pub(crate) const HELD: ProblemKind = ProblemKind::warning("publish_held");

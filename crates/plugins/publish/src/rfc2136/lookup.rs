@@ -1,21 +1,12 @@
 //! Lookup of individual names, for servers that do not allow zone transfers.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_proto::Class;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, Message, Name, Rcode, ReplyRecord, Rtype, Section};
 
 use super::PublishError;
-use super::packed::PackedZone;
-use super::packed::ZonePacker;
-use super::session::UpdateSession;
-use super::session::query;
+use super::packed::{PackedZone, ZonePacker};
+use super::session::{UpdateSession, query};
 use crate::ownership;
 use crate::provider::NameLookups;
 

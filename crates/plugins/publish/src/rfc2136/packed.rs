@@ -1,17 +1,8 @@
 //! A compact representation of a zone, which is cached between cycles and not used to answer
 //! queries.
 
-use portolan_proto::Class;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
-use portolan_zone::MAX_OCTETS;
-use portolan_zone::MAX_RECORDS;
-use portolan_zone::TransferError;
+use portolan_proto::{Class, Message, Name, Rcode, Rrset, RrsetRef, Rtype, Section};
+use portolan_zone::{MAX_OCTETS, MAX_RECORDS, TransferError};
 
 use crate::plan::ZoneContent;
 

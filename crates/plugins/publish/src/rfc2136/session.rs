@@ -3,21 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_client::ByteStream;
-use portolan_client::HostPort;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseWriter;
-use portolan_proto::Rtype;
-use portolan_proto::TsigRecord;
-use portolan_tsig::TsigExchange;
-use portolan_tsig::TsigKey;
-use portolan_tsig::TsigVerifyError;
-use portolan_tsig::unix_seconds;
+use portolan_client::{ByteStream, HostPort};
+use portolan_proto::{Message, Name, Rcode, ResponseWriter, Rtype, TsigRecord};
+use portolan_tsig::{TsigExchange, TsigKey, TsigVerifyError, unix_seconds};
 use portolan_zone::TransferError;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -25,8 +15,7 @@ use tokio_rustls::rustls::ProtocolVersion;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::PublishError;
-use super::packed::PackedZone;
-use super::packed::ZonePacker;
+use super::packed::{PackedZone, ZonePacker};
 use crate::settings::Publish;
 
 /// A TCP or TLS connection to an RFC 2136 server that signs requests and verifies responses with

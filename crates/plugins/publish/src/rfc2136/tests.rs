@@ -1,20 +1,17 @@
 //! Tests of how the RFC 2136 provider handles a server's responses.
 
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use portolan_client::HostPort;
 use portolan_proto::Rtype;
 use portolan_table::DesiredRecord;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
 use crate::model::ModelZone;
 use crate::plan::plan;
-use crate::plan::tests::desired;
-use crate::plan::tests::settings;
+use crate::plan::tests::{desired, settings};
 
 const HEADER_LENGTH: usize = 12;
 

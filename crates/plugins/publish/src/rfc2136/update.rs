@@ -5,13 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use portolan_proto::Class;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Class, Name, Rtype};
 
 use crate::ownership;
-use crate::plan::NameChange;
-use crate::plan::RrsetChange;
+use crate::plan::{NameChange, RrsetChange};
 
 /// The prerequisites and operations of an RFC 2136 update message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -9,25 +9,19 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::diagnostic::Diagnostics;
+use portolan_corefile::diagnostic::{ConfigError, Diagnostics};
 use portolan_corefile::duration::SignedDuration;
 use portolan_corefile::environment::Env;
 use portolan_corefile::key::DEFAULT_PORT;
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
+use portolan_corefile::position::{Located, SourcePosition};
 use portolan_corefile::values::parse_ttl;
 use portolan_corefile::zone::parse_zones;
-use portolan_tsig::TsigAlgorithm;
-use portolan_tsig::TsigKey;
-use portolan_tsig::key_file;
+use portolan_tsig::{TsigAlgorithm, TsigKey, key_file};
 
 use super::values;
-use crate::ownership::AdoptionRule;
-use crate::ownership::ForeignPublisher;
+use crate::ownership::{AdoptionRule, ForeignPublisher};
 use crate::secret;
-use crate::secret::KeyIdentity;
-use crate::secret::PublishKey;
+use crate::secret::{KeyIdentity, PublishKey};
 use crate::settings::Publish;
 
 /// The prefix of the flags that configure a single server.

@@ -8,17 +8,10 @@ use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
-use super::DeferredProperties;
-use super::read;
-use super::read_all;
-use super::values;
-use crate::plan::DomainFilter;
-use crate::plan::OwnershipMode;
-use crate::settings::ApiEndpoint;
-use crate::settings::Publish;
-use crate::settings::PublishProvider;
-use crate::web::cloudflare;
-use crate::web::gandi;
+use super::{DeferredProperties, read, read_all, values};
+use crate::plan::{DomainFilter, OwnershipMode};
+use crate::settings::{ApiEndpoint, Publish, PublishProvider};
+use crate::web::{cloudflare, gandi};
 
 /// The port of DNS over TLS (RFC 9103 §7.3).
 const TLS_PORT: u16 = 853;

@@ -7,18 +7,11 @@ use portolan_client::HostPort;
 use portolan_corefile::address::split_host_port;
 use portolan_corefile::foreign_syntax::hostname;
 use portolan_expression::parse_range;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use portolan_target::AddressTarget;
 
-use crate::ownership::AdoptionRule;
-use crate::ownership::ForeignPublisher;
-use crate::ownership::OwnershipAffixes;
-use crate::plan::AddressRange;
-use crate::plan::DeletionLimit;
-use crate::plan::DomainFilter;
-use crate::plan::SubstituteTarget;
-use crate::plan::SyncPolicy;
+use crate::ownership::{AdoptionRule, ForeignPublisher, OwnershipAffixes};
+use crate::plan::{AddressRange, DeletionLimit, DomainFilter, SubstituteTarget, SyncPolicy};
 use crate::settings::DEFAULT_TYPES;
 
 /// The inclusive minimum and maximum of a duration, in seconds.

@@ -5,18 +5,13 @@ use std::time::Duration;
 use portolan_proto::Name;
 use tokio::time::Instant;
 
-use super::HttpProvider;
-use super::ProviderApi;
-use super::cloudflare;
 use super::listing::ListedRecords;
-use super::step::StepProgress;
-use super::step::WriteStep;
-use super::step::{self};
-use super::webhook;
+use super::step::{
+    StepProgress, WriteStep, {self},
+};
+use super::{HttpProvider, ProviderApi, cloudflare, webhook};
 use crate::error::PublishError;
-use crate::plan::ChangeOp;
-use crate::plan::NameChange;
-use crate::plan::OwnershipMode;
+use crate::plan::{ChangeOp, NameChange, OwnershipMode};
 use crate::provider::ChangeOutcome;
 
 /// The progress of applying one plan, and the evidence that it gives about the provider's health.

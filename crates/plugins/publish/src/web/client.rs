@@ -5,15 +5,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::HeaderMap;
-use hyper::Method;
-use hyper::Request;
-use hyper::StatusCode;
-use hyper::header;
-use portolan_client::HttpClient;
-use portolan_client::HttpError;
-use portolan_client::ServerEndpoint;
-use portolan_client::read_body;
+use hyper::{HeaderMap, Method, Request, StatusCode, header};
+use portolan_client::{HttpClient, HttpError, ServerEndpoint, read_body};
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_rustls::rustls::ClientConfig;
@@ -366,8 +359,7 @@ fn pause(field: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncReadExt as _;
-    use tokio::io::AsyncWriteExt as _;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
     use super::*;

@@ -1,26 +1,18 @@
 //! The Cloudflare API, which has one object per value and applies batches as transactions.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use hyper::Method;
-use hyper::StatusCode;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
-use serde_json::Value;
-use serde_json::json;
+use hyper::{Method, StatusCode};
+use portolan_proto::{Name, Rtype};
+use serde_json::{Value, json};
 
-use super::client::ApiClient;
-use super::client::ApiResponse;
+use super::client::{ApiClient, ApiResponse};
 use super::listing;
-use super::listing::ListedRecord;
-use super::listing::RrsetKey;
-use super::listing::bare;
+use super::listing::{ListedRecord, RrsetKey, bare};
 use super::step::WriteStep;
 use crate::error::PublishError;
 use crate::ownership;
-use crate::plan::OwnershipMode;
-use crate::plan::PlanSettings;
+use crate::plan::{OwnershipMode, PlanSettings};
 use crate::provider::ChangeOutcome;
 
 /// The client state for one Cloudflare account.

@@ -1,15 +1,13 @@
 //! Detects ownership records that a provider accepts but does not store, as a firewall without TXT
 //! support does.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
+use portolan_proto::{Rdata, Rtype};
 
-use super::listing::ListedRecords;
-use super::listing::RrsetKey;
-use super::listing::{self};
+use super::listing::{
+    ListedRecords, RrsetKey, {self},
+};
 use crate::ownership::OwnershipNames;
 use crate::plan::NameChange;
 

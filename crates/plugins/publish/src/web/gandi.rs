@@ -2,20 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use hyper::Method;
-use hyper::StatusCode;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use hyper::{Method, StatusCode};
+use portolan_proto::{Name, Rtype};
 use portolan_text::percent_encoded;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::client::ApiClient;
-use super::client::ApiResponse;
+use super::client::{ApiClient, ApiResponse};
 use super::listing;
-use super::listing::ListedRecord;
-use super::listing::RrsetKey;
-use super::listing::bare;
+use super::listing::{ListedRecord, RrsetKey, bare};
 use super::step::WriteStep;
 use crate::error::PublishError;
 use crate::provider::ChangeOutcome;

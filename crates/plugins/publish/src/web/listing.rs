@@ -1,23 +1,16 @@
 //! Converts the records that HTTP providers list into the form that the planner reads.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rdata, Rrset, RrsetRef, Rtype};
 use portolan_table::ProviderSpecific;
 use serde_json::Value;
 
 use crate::ownership;
 use crate::ownership::OwnershipNames;
-use crate::plan::NameScope;
-use crate::plan::ZoneContent;
+use crate::plan::{NameScope, ZoneContent};
 
 /// A zone from an HTTP provider, in the form that the planner reads. Every kind of ownership is
 /// represented as a TXT ownership record.

@@ -8,15 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portolan_table::ProviderSpecific;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::listing::ListedRecord;
-use super::listing::ListedRecords;
-use super::listing::RrsetKey;
-use super::listing::text;
-use crate::plan::NameChange;
-use crate::plan::ZonePlan;
+use super::listing::{ListedRecord, ListedRecords, RrsetKey, text};
+use crate::plan::{NameChange, ZonePlan};
 
 /// The provider-specific properties that sources have set on the RRsets of a zone.
 #[derive(Debug, Default)]

@@ -4,22 +4,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_proto::{Name, Rtype};
 use portolan_table::ProviderSpecific;
 
-use super::listing::ListedRecord;
-use super::listing::ListedRecords;
-use super::listing::RrsetKey;
-use super::listing::data;
-use super::listing::unquoted;
+use super::listing::{ListedRecord, ListedRecords, RrsetKey, data, unquoted};
 use super::properties;
 use crate::ownership;
 use crate::ownership::OwnershipNames;
-use crate::plan::NameChange;
-use crate::plan::OwnershipMode;
-use crate::plan::PlanSettings;
-use crate::plan::RecordSet;
+use crate::plan::{NameChange, OwnershipMode, PlanSettings, RecordSet};
 
 /// A write or deletion of one RRset at an HTTP provider.
 #[derive(Clone, Debug)]

@@ -3,35 +3,21 @@
 //! The published webhooks delete first, then create one record after the other, and stop at the
 //! first error. They report every error as 500, whether a record is refused or the router is down.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hyper::Method;
-use hyper::StatusCode;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use hyper::{Method, StatusCode};
+use portolan_proto::{Name, Rtype};
 use regex::Regex;
-use serde_json::Value;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::client::ApiClient;
-use super::client::ApiResponse;
-use super::listing;
-use super::listing::ListedRecord;
-use super::listing::ListedRecords;
-use super::listing::RrsetKey;
-use super::listing::bare;
-use super::properties;
+use super::client::{ApiClient, ApiResponse};
+use super::listing::{ListedRecord, ListedRecords, RrsetKey, bare};
 use super::step::WriteStep;
+use super::{listing, properties};
 use crate::error::PublishError;
-use crate::plan::DomainFilter;
-use crate::plan::NameScope;
-use crate::plan::NameState;
-use crate::plan::RrsetChange;
-use crate::plan::SkipReason;
-use crate::plan::ZonePlan;
+use crate::plan::{DomainFilter, NameScope, NameState, RrsetChange, SkipReason, ZonePlan};
 use crate::provider::ChangeOutcome;
 
 /// The client state for one external-dns webhook.

@@ -2,8 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::BindingRequest;
-use super::HEADER_LEN;
+use super::{BindingRequest, HEADER_LEN};
 
 /// The request that the seeds answer.
 const REQUEST: BindingRequest = BindingRequest(*b"\0\x01\0\0\x21\x12\xa4\x42transaction1");

@@ -2,16 +2,11 @@
 
 use std::net::IpAddr;
 
-use anyhow::Context as _;
-use anyhow::anyhow;
-use anyhow::bail;
-use anyhow::ensure;
-use portolan_authority::dnssec::DnssecKey;
-use portolan_authority::dnssec::KeyFiles;
+use anyhow::{Context as _, anyhow, bail, ensure};
+use portolan_authority::dnssec::{DnssecKey, KeyFiles};
 use portolan_config::ValidatedConfig;
 use portolan_proto::Name;
-use portolan_target::AddressSource;
-use portolan_target::AddressTarget;
+use portolan_target::{AddressSource, AddressTarget};
 use serde_json::Value;
 
 use crate::terminal::print_error;

@@ -1,21 +1,12 @@
 //! Full-screen terminal output for `portolan top`.
 
-use std::io::IsTerminal as _;
-use std::io::Read as _;
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
 use anyhow::ensure;
-use nix::poll::PollFd;
-use nix::poll::PollFlags;
-use nix::poll::PollTimeout;
-use nix::poll::poll;
-use nix::sys::termios::LocalFlags;
-use nix::sys::termios::SetArg;
-use nix::sys::termios::Termios;
-use nix::sys::termios::tcgetattr;
-use nix::sys::termios::tcsetattr;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::termios::{LocalFlags, SetArg, Termios, tcgetattr, tcsetattr};
 use portolan_telemetry::log;
 use rustix::termios::tcgetwinsize;
 

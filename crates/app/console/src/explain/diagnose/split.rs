@@ -1,12 +1,8 @@
 //! Causes that arise where local names and public names share a domain.
 
-use super::Diagnosis;
-use super::MAX_VALUES;
-use crate::explain::facts::BypassedLocalName;
-use crate::explain::facts::LocalData;
-use crate::explain::facts::QueryFacts;
-use crate::text::join_abridged;
-use crate::text::join_list;
+use super::{Diagnosis, MAX_VALUES};
+use crate::explain::facts::{BypassedLocalName, LocalData, QueryFacts};
+use crate::text::{join_abridged, join_list};
 
 /// Top-level domains that have no public zones below them.
 const PRIVATE_DOMAINS: [&str; 13] = [

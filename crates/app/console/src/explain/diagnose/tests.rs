@@ -1,8 +1,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::explain::facts::CacheEntryFacts;
-use crate::explain::facts::UpstreamFacts;
+use crate::explain::facts::{CacheEntryFacts, UpstreamFacts};
 
 const NAME: &str = "app.example.org";
 

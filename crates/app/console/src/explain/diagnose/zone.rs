@@ -1,14 +1,10 @@
 //! Diagnosis of answers from zones.
 
-use super::Diagnosis;
-use super::kind;
+use super::{Diagnosis, kind};
 use crate::api::RecordOwner;
-use crate::explain::facts::ClientResult;
-use crate::explain::facts::DeeperName;
-use crate::explain::facts::LocalData;
-use crate::explain::facts::QueryFacts;
-use crate::explain::facts::ZoneFacts;
-use crate::explain::facts::ZoneState;
+use crate::explain::facts::{
+    ClientResult, DeeperName, LocalData, QueryFacts, ZoneFacts, ZoneState,
+};
 use crate::text::capitalize;
 
 impl QueryFacts {

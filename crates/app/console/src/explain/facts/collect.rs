@@ -4,42 +4,23 @@
 use std::sync::Arc;
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_docker::ContainerMatch;
-use portolan_docker::MatchReason;
-use portolan_proto::Name;
-use portolan_proto::Rtype;
+use portolan_docker::{ContainerMatch, MatchReason};
+use portolan_proto::{Name, Rtype};
 use portolan_publish::PublishState;
-use portolan_server::LocalTraceResult;
-use portolan_server::QueryTrace;
-use portolan_server::TraceRequest;
-use portolan_server::TraceResult;
-use portolan_table::LayerId;
-use portolan_table::RecordSource;
-use portolan_table::RowExplanation;
-use portolan_table::RowListing;
-use portolan_table::TableStats;
+use portolan_server::{LocalTraceResult, QueryTrace, TraceRequest, TraceResult};
+use portolan_table::{LayerId, RecordSource, RowExplanation, RowListing, TableStats};
 
-use super::CacheEntryFacts;
-use super::ClientResult;
-use super::ConfigRef;
-use super::FormerOwner;
-use super::LocalData;
-use super::NearMiss;
-use super::NearMissReason;
-use super::QueryFacts;
-use super::UpstreamFacts;
-use super::ZoneFacts;
-use super::kubernetes;
 use super::matches::SourceMatches;
-use super::rows::AttributedRow;
-use super::rows::attributed;
-use super::split;
+use super::rows::{AttributedRow, attributed};
+use super::{
+    CacheEntryFacts, ClientResult, ConfigRef, FormerOwner, LocalData, NearMiss, NearMissReason,
+    QueryFacts, UpstreamFacts, ZoneFacts, kubernetes, split,
+};
 use crate::ConsoleHandles;
 use crate::active::ConfigLayout;
 use crate::active::block::ActiveBlock;
 use crate::active::inspector::SourceInspector;
-use crate::api::RecordOwner;
-use crate::api::SecondaryCause;
+use crate::api::{RecordOwner, SecondaryCause};
 use crate::records::hidden::EARLIER_STAGE;
 use crate::records::owner::owner;
 use crate::records::search::similar_names;
@@ -47,8 +28,7 @@ use crate::records::type_and_value;
 use crate::sources::zones;
 use crate::status::members::is_member_unreachable;
 use crate::status::upstreams::failure;
-use crate::text::display_name;
-use crate::text::elapsed_since;
+use crate::text::{display_name, elapsed_since};
 
 /// The data collected to explain one query.
 pub(crate) struct CollectedFacts {

@@ -1,21 +1,14 @@
 //! Collects the facts about Kubernetes objects that are skipped or have lost their addresses.
 
-use portolan_kubernetes::K8sGateway;
-use portolan_kubernetes::KubernetesHandle;
-use portolan_kubernetes::OmissionReason;
+use portolan_kubernetes::{K8sGateway, KubernetesHandle, OmissionReason};
 use portolan_proto::Rcode;
 use portolan_server::QueryTrace;
 
-use super::ClientResult;
-use super::LocalData;
-use super::NearMiss;
-use super::NearMissReason;
-use super::QueryFacts;
+use super::{ClientResult, LocalData, NearMiss, NearMissReason, QueryFacts};
 use crate::active::ConfigLayout;
 use crate::active::block::ActiveBlock;
 use crate::records::owner::owner;
-use crate::sources::kubernetes::errors_of;
-use crate::sources::kubernetes::handles;
+use crate::sources::kubernetes::{errors_of, handles};
 
 /// Adds facts about the Kubernetes objects that match the queried name but produce no record for
 /// it.

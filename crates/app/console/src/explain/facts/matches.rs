@@ -3,16 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_docker::ContainerMatch;
-use portolan_docker::MatchReason;
+use portolan_docker::{ContainerMatch, MatchReason};
 use portolan_files::Hosts;
-use portolan_files::hosts::HostsLineMatch;
-use portolan_files::hosts::lines_with;
+use portolan_files::hosts::{HostsLineMatch, lines_with};
 use portolan_files::traefik::router_with;
 use portolan_proto::Name;
-use portolan_table::LayerId;
-use portolan_table::RecordSource;
-use portolan_table::RowExplanation;
+use portolan_table::{LayerId, RecordSource, RowExplanation};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

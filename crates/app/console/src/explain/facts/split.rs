@@ -3,17 +3,11 @@
 use std::collections::BTreeSet;
 
 use portolan_corefile::fallthrough::Fallthrough;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_server::AnswerRecord;
-use portolan_server::QueryTrace;
-use portolan_server::Server;
-use portolan_server::TraceRequest;
+use portolan_proto::{Name, Rcode, Rtype};
+use portolan_server::{AnswerRecord, QueryTrace, Server, TraceRequest};
 use portolan_table::MAX_CHAIN;
 
-use super::BypassedLocalName;
-use super::HiddenTypes;
+use super::{BypassedLocalName, HiddenTypes};
 use crate::active::ConfigLayout;
 use crate::active::block::ActiveBlock;
 use crate::active::inspector::SourceInspector;

@@ -1,7 +1,6 @@
 //! The API types for pools, and their descriptions.
 
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::text::columns::table;
 use crate::text::join_abridged;

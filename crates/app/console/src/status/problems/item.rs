@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_problems::Severity;
-use serde::Deserialize;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The maximum number of listed problems with the same code.
 const MAX_PER_CODE: usize = 10;

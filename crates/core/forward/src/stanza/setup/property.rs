@@ -1,27 +1,20 @@
 //! The properties of a `forward` stanza.
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::foreign_syntax;
-use portolan_corefile::form::ArgumentFallback;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::PropertyForm;
-use portolan_corefile::mnemonic;
+use portolan_corefile::form::{ArgumentFallback, ArgumentForm, PropertyForm};
 use portolan_corefile::token::Token;
 use portolan_corefile::values::network;
 use portolan_corefile::words::ArgumentCursor;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
+use portolan_corefile::{foreign_syntax, mnemonic};
+use portolan_proto::{Name, Rcode};
 
 use crate::clients::AllowFrom;
-use crate::config::DohMethod;
-use crate::config::ForwardConfig;
-use crate::config::HealthCheckConfig;
-use crate::config::SelectionPolicy;
-use crate::config::UpstreamTlsConfig;
+use crate::config::{
+    DohMethod, ForwardConfig, HealthCheckConfig, SelectionPolicy, UpstreamTlsConfig,
+};
 
 /// Parses one property. Relative paths are resolved against `root`.
 pub(super) fn read(

@@ -1,18 +1,15 @@
 //! Parses the upstreams of `forward`: addresses, host names and files.
 
 use std::io;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::path::Path;
-use std::path::PathBuf;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 
 use portolan_corefile::diagnostic::Diagnostics;
 use portolan_corefile::foreign_syntax;
 use portolan_corefile::foreign_syntax::hostname;
 use portolan_corefile::position::SourcePosition;
 
-use crate::config::EncryptedTransport;
-use crate::config::UpstreamConfig;
+use crate::config::{EncryptedTransport, UpstreamConfig};
 
 /// Parses one `TO` argument.
 pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
@@ -208,8 +205,7 @@ mod tests {
 
     #[test]
     fn addresses_accept_a_scheme_zone_and_port() {
-        use EncryptedTransport::Https;
-        use EncryptedTransport::Tls;
+        use EncryptedTransport::{Https, Tls};
         let plain = |addr: &str| UpstreamConfig::Addr(addr.parse().unwrap());
         let scoped = |port| UpstreamConfig::Scoped {
             address: "fe80::1".parse().unwrap(),

@@ -15,33 +15,21 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::io::AsyncBufRead;
-use tokio::io::AsyncBufReadExt as _;
-use tokio::io::AsyncRead;
-use tokio::io::AsyncReadExt as _;
-use tokio::io::AsyncWrite;
-use tokio::io::AsyncWriteExt as _;
-use tokio::io::BufReader;
-use tokio::sync::Notify;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
-use tokio::time::timeout;
+use tokio::io::{
+    AsyncBufRead, AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite,
+    AsyncWriteExt as _, BufReader,
+};
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::time::{Instant, timeout};
 
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
-use crate::upstream::error::StepError;
+use crate::upstream::error::{ExchangeErrorKind, ExchangeStep, StepError};
 use crate::upstream::stream::dial::DialedStream;
-use crate::upstream::stream::large_responses::LARGE_RESPONSES;
-use crate::upstream::stream::large_responses::LARGE_THRESHOLD;
-use crate::upstream::stream::large_responses::MemoryReservation;
-use crate::upstream::stream::large_responses::ResponseMemoryBudget;
+use crate::upstream::stream::large_responses::{
+    LARGE_RESPONSES, LARGE_THRESHOLD, MemoryReservation, ResponseMemoryBudget,
+};
 
 /// Maximum number of pending queries on one connection.
 const MAX_WAITING: usize = 1024;

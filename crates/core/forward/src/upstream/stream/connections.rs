@@ -1,16 +1,12 @@
 //! The connection pool of one upstream: choosing a connection for a query, and opening new ones.
 
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::upstream::stream::connection::ConnectionStatus;
-use crate::upstream::stream::connection::PipelinedConnection;
+use crate::upstream::stream::connection::{ConnectionStatus, PipelinedConnection};
 
 /// The number of pending queries per connection at which another connection is opened.
 const PIPELINE_DEPTH: usize = 8;

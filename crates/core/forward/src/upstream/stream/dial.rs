@@ -5,16 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_client::ByteStream;
-use tokio::net::TcpSocket;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls;
 use tokio_rustls::rustls::HandshakeKind;
 
 use crate::metrics::HandshakeMetrics;
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
-use crate::upstream::error::StepError;
+use crate::upstream::error::{ExchangeErrorKind, ExchangeStep, StepError};
 use crate::upstream::exchange::UpstreamEndpoints;
 use crate::upstream::target::TlsPeer;
 

@@ -8,54 +8,36 @@
 mod message;
 
 use std::error::Error;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use http_body_util::Full;
-use hyper::Method;
-use hyper::Request;
 use hyper::client::conn::http2;
-use hyper::header;
 use hyper::rt::Executor;
+use hyper::{Method, Request, header};
 use hyper_util::rt::TokioIo;
 use portolan_proto::Rcode;
 use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::DohMethod;
-use crate::Question;
-use crate::question::UpstreamHop;
-use crate::question::response_rcode;
-use crate::upstream::error::ExchangeError;
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
-use crate::upstream::error::StepError;
-use crate::upstream::exchange::ExchangeResponse;
-use crate::upstream::exchange::UDP_PAYLOAD;
-use crate::upstream::stream::connection::DIAL_TIMEOUT;
-use crate::upstream::stream::connection::SILENCE_TIMEOUT;
+use crate::question::{UpstreamHop, response_rcode};
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep, StepError};
+use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
+use crate::upstream::stream::connection::{DIAL_TIMEOUT, SILENCE_TIMEOUT};
 use crate::upstream::stream::connections::ConnectionLimits;
 use crate::upstream::stream::dial::UpstreamDialer;
-use crate::upstream::stream::https::message::MEDIA_TYPE;
-use crate::upstream::stream::https::message::age;
-use crate::upstream::stream::https::message::base64url;
-use crate::upstream::stream::https::message::check;
-use crate::upstream::stream::https::message::http_error;
-use crate::upstream::stream::https::message::read_body;
-use crate::upstream::stream::https::message::uri;
-use crate::upstream::stream::large_responses::LARGE_RESPONSES;
-use crate::upstream::stream::large_responses::ResponseMemoryBudget;
+use crate::upstream::stream::https::message::{
+    MEDIA_TYPE, age, base64url, check, http_error, read_body, uri,
+};
+use crate::upstream::stream::large_responses::{LARGE_RESPONSES, ResponseMemoryBudget};
 use crate::upstream::stream::tcp::read;
+use crate::{DohMethod, Question};
 
 /// Maximum number of times that a declined query is retried on a new connection.
 const MAX_DECLINED: u32 = 4;

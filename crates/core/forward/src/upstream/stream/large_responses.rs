@@ -7,8 +7,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// The process-wide memory budget for large responses.
@@ -70,8 +69,7 @@ impl ResponseMemoryBudget {
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
-    use std::future::ready;
+    use std::future::{pending, ready};
 
     use super::*;
 

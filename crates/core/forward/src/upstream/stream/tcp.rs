@@ -7,28 +7,18 @@
 
 use std::time::Duration;
 
-use portolan_proto::Message;
-use portolan_proto::Rcode;
-use tokio::time::Instant;
-use tokio::time::timeout;
-use tokio::time::timeout_at;
+use portolan_proto::{Message, Rcode};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Question;
-use crate::question::UpstreamHop;
-use crate::question::is_header_error;
-use crate::question::response_rcode;
+use crate::question::{UpstreamHop, is_header_error, response_rcode};
 use crate::upstream::edns::is_refusal;
-use crate::upstream::error::ExchangeError;
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
-use crate::upstream::error::StepError;
-use crate::upstream::exchange::ExchangeResponse;
-use crate::upstream::exchange::UDP_PAYLOAD;
+use crate::upstream::error::{ExchangeError, ExchangeErrorKind, ExchangeStep, StepError};
+use crate::upstream::exchange::{ExchangeResponse, UDP_PAYLOAD};
 use crate::upstream::stream::connection::PipelinedConnection;
-use crate::upstream::stream::connections::ChosenConnection;
-use crate::upstream::stream::connections::ConnectionPool;
+use crate::upstream::stream::connections::{ChosenConnection, ConnectionPool};
 use crate::upstream::stream::dial::UpstreamDialer;
 
 /// Maximum number of times that a query is retried because its connection was closed.

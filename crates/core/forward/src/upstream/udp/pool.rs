@@ -2,25 +2,18 @@
 //! ([`crate::upstream::udp::idle`]). A repeated query always gets a new socket.
 
 use std::io;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
+use std::net::{SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
-use tokio::time::Instant;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, timeout_at};
 
-use crate::sockets::SocketRegistration;
-use crate::sockets::SocketRegistry;
+use crate::sockets::{SocketRegistration, SocketRegistry};
 use crate::upstream::error::ExchangeErrorKind;
 use crate::upstream::exchange::UpstreamEndpoints;
-use crate::upstream::udp::idle::IdleSockets;
-use crate::upstream::udp::idle::ReusableSocket;
+use crate::upstream::udp::idle::{IdleSockets, ReusableSocket};
 
 /// The events that a socket waits for: datagrams and ICMP errors. Writability is left out, because
 /// it would cause a wakeup after every send.
@@ -238,8 +231,7 @@ mod tests {
 
     use super::*;
     use crate::sockets::SocketBudget;
-    use crate::upstream::udp::idle::MAX_AGE;
-    use crate::upstream::udp::idle::MAX_USES;
+    use crate::upstream::udp::idle::{MAX_AGE, MAX_USES};
 
     #[tokio::test]
     async fn ports_are_reused_only_after_many_others_and_a_limited_number_of_times() {

@@ -1,23 +1,10 @@
-use portolan_proto::Ede;
-use portolan_proto::Rcode;
+use portolan_proto::{Ede, Rcode};
 use proptest::prelude::*;
 
 use super::*;
-use crate::BlockComponents;
-use crate::FilterVerdict;
-use crate::ListenerRouting;
-use crate::QueryFilter;
-use crate::TsigPolicy;
-use crate::testing::a;
-use crate::testing::block;
-use crate::testing::cname;
-use crate::testing::layer;
-use crate::testing::name;
-use crate::testing::run_query;
-use crate::testing::shared;
-use crate::testing::table;
-use crate::tsig::Tsig;
-use crate::tsig::TsigRequirement;
+use crate::testing::{a, block, cname, layer, name, run_query, shared, table};
+use crate::tsig::{Tsig, TsigRequirement};
+use crate::{BlockComponents, FilterVerdict, ListenerRouting, QueryFilter, TsigPolicy};
 
 /// Names in two zones, which may have a server block each.
 const NAMES: [&str; 6] = ["a.one", "b.one", "c.one", "a.two", "b.two", "c.two"];
@@ -73,10 +60,7 @@ impl QueryFilter for TestAccessFilter {
 }
 
 fn rules() -> impl Strategy<Value = Vec<TestAccessRule>> {
-    use TestAction::Allow;
-    use TestAction::Block;
-    use TestAction::Drop;
-    use TestAction::Filter;
+    use TestAction::{Allow, Block, Drop, Filter};
     let zone = prop::sample::select([&NAMES[..], &["one", "two"]].concat());
     let action = prop::option::of(prop::sample::select(vec![Allow, Block, Filter, Drop]));
     let qtype = prop::option::of(prop::sample::select(vec![Rtype::A, Rtype::AAAA]));

@@ -1,23 +1,16 @@
 //! The `tsig` directive: TSIG keys, and the queries that must be signed with one.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::ArgumentForm;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{ArgumentForm, DirectiveForm, PropertyForm};
 use portolan_corefile::mnemonic;
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_corefile::zone::list;
-use portolan_proto::Name;
-use portolan_proto::Opcode;
-use portolan_proto::Rtype;
-use portolan_tsig::TsigAlgorithm;
-use portolan_tsig::TsigKey;
-use portolan_tsig::key_file;
-use portolan_tsig::key_file::decode_secret;
-use portolan_tsig::key_file::parse_key_name;
+use portolan_proto::{Name, Opcode, Rtype};
+use portolan_tsig::key_file::{decode_secret, parse_key_name};
+use portolan_tsig::{TsigAlgorithm, TsigKey, key_file};
 
 /// The syntax of the directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use nix::ifaddrs::InterfaceAddress;
-use nix::ifaddrs::getifaddrs;
+use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::if_nametoindex;
 use nix::sys::socket::SockaddrStorage;
 use portolan_corefile::key::Scheme;
@@ -12,10 +11,8 @@ use portolan_corefile::location::ConfigLocation;
 use portolan_corefile::position::Located;
 use portolan_forward::HostInterfaceAddress;
 
-use super::Bind;
-use super::BindTarget;
-use crate::ListenAddr;
-use crate::ListenScheme;
+use super::{Bind, BindTarget};
+use crate::{ListenAddr, ListenScheme};
 
 /// An error resolving `bind` directives to listen addresses.
 #[derive(Debug, thiserror::Error)]

@@ -3,30 +3,16 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use http_body_util::BodyExt as _;
-use http_body_util::Full;
-use hyper::HeaderMap;
-use hyper::Request;
-use hyper::Response;
-use hyper::StatusCode;
+use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use hyper::header::ALLOW;
-use hyper::header::CACHE_CONTROL;
-use hyper::header::CONTENT_TYPE;
-use hyper::header::HeaderValue;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::QueryReadError;
-use portolan_proto::Rcode;
-use portolan_proto::Section;
+use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use hyper::{HeaderMap, Request, Response, StatusCode};
+use portolan_proto::{Message, Query, QueryReadError, Rcode, Section};
 use tokio::time::timeout;
 
 use super::request;
-use crate::listen::connection::ClientConnection;
-use crate::listen::connection::ListenerContext;
-use crate::listen::connection::padded;
-use crate::listen::connections::BufferKind;
-use crate::listen::connections::BufferReservation;
+use crate::listen::connection::{ClientConnection, ListenerContext, padded};
+use crate::listen::connections::{BufferKind, BufferReservation};
 use crate::pipeline::handle::HandleResult;
 
 /// A response body that is charged to the connection as unsent until hyper drops it.

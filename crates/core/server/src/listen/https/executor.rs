@@ -1,7 +1,6 @@
 //! The executor for HTTP/2 requests.
 
-use std::task::Context;
-use std::task::Waker;
+use std::task::{Context, Waker};
 
 use hyper::rt::Executor;
 use hyper_util::rt::TokioExecutor;

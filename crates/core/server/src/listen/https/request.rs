@@ -1,15 +1,12 @@
 //! Parsing of the head of a DNS-over-HTTPS request (RFC 8484 §4.1).
 
-use std::net::IpAddr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use hyper::HeaderMap;
-use hyper::Method;
-use hyper::StatusCode;
 use hyper::header::CONTENT_TYPE;
 use hyper::http::request::Parts;
+use hyper::{HeaderMap, Method, StatusCode};
 
 /// The URL path that accepts DNS queries.
 pub(crate) const PATH: &str = "/dns-query";

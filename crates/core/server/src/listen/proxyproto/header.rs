@@ -2,9 +2,7 @@
 
 use std::net::SocketAddr;
 
-use proxy_header::Error;
-use proxy_header::ParseConfig;
-use proxy_header::ProxyHeader;
+use proxy_header::{Error, ParseConfig, ProxyHeader};
 
 /// The result of parsing the start of some data as a PROXY protocol header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

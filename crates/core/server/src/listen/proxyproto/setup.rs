@@ -1,8 +1,7 @@
 //! The `proxyproto` directive: the proxies whose PROXY protocol headers are trusted.
 
 use portolan_corefile::diagnostic::ConfigError;
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;

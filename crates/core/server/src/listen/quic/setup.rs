@@ -2,8 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use portolan_corefile::form::DirectiveForm;
-use portolan_corefile::form::PropertyForm;
+use portolan_corefile::form::{DirectiveForm, PropertyForm};
 use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;

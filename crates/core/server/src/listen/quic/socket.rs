@@ -1,29 +1,16 @@
 //! The UDP socket under the QUIC endpoint, which strips PROXY protocol headers from datagrams.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::io::IoSliceMut;
-use std::mem;
-use std::net::SocketAddr;
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::MutexGuard;
-use std::sync::PoisonError;
-use std::task::Context;
-use std::task::Poll;
-use std::task::ready;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, ready};
+use std::{fmt, io, mem};
 
-use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt;
-use quinn::AsyncUdpSocket;
-use quinn::Runtime as _;
-use quinn::TokioRuntime;
-use quinn::UdpPoller;
-use quinn::udp::RecvMeta;
-use quinn::udp::Transmit;
+use nix::sys::socket::{setsockopt, sockopt};
+use quinn::udp::{RecvMeta, Transmit};
+use quinn::{AsyncUdpSocket, Runtime as _, TokioRuntime, UdpPoller};
 
 use crate::listen::connection::ListenerContext;
 use crate::listen::proxyproto::ProxyCheck;

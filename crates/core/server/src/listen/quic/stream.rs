@@ -2,18 +2,11 @@
 
 use std::sync::Arc;
 
-use portolan_proto::HEADER_LEN;
-use portolan_proto::OPTION_TCP_KEEPALIVE;
-use quinn::RecvStream;
-use quinn::SendStream;
-use quinn::VarInt;
+use portolan_proto::{HEADER_LEN, OPTION_TCP_KEEPALIVE};
+use quinn::{RecvStream, SendStream, VarInt};
 use tokio::time::timeout;
 
-use crate::listen::connection::ClientConnection;
-use crate::listen::connection::ListenerContext;
-use crate::listen::connection::framed;
-use crate::listen::connection::has_option;
-use crate::listen::connection::padded;
+use crate::listen::connection::{ClientConnection, ListenerContext, framed, has_option, padded};
 use crate::listen::connections::BufferKind;
 use crate::pipeline::handle::HandleResult;
 

@@ -1,13 +1,9 @@
 //! A fixed table of rate accounts that UDP workers share without a lock.
 
-use std::hash::BuildHasher as _;
-use std::hash::Hash;
-use std::hash::RandomState;
+use std::hash::{BuildHasher as _, Hash, RandomState};
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 /// The burst size: an idle account can spend the allowance of this much time at once.
 const BURST: Duration = Duration::from_secs(1);

@@ -1,15 +1,9 @@
 //! Decides which responses are similar enough to share an account.
 
-use std::hash::BuildHasher as _;
-use std::hash::BuildHasherDefault;
-use std::hash::DefaultHasher;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rcode;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Message, Name, Rcode, Rtype, Section};
 
 use super::setup::RateLimits;
 

@@ -6,24 +6,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::AsyncRead;
-use tokio::io::AsyncWrite;
-use tokio::io::AsyncWriteExt as _;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::sync::Semaphore;
-use tokio::sync::mpsc;
-use tokio::sync::oneshot;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::frames::FrameReader;
-use crate::listen::connection::ClientConnection;
-use crate::listen::connection::ListenerContext;
-use crate::listen::connection::framed;
-use crate::listen::connection::padded;
-use crate::listen::connections::BufferKind;
-use crate::listen::connections::BufferReservation;
-use crate::listen::connections::BufferedBytes;
-use crate::listen::connections::ConnectionRegistry;
+use crate::listen::connection::{ClientConnection, ListenerContext, framed, padded};
+use crate::listen::connections::{
+    BufferKind, BufferReservation, BufferedBytes, ConnectionRegistry,
+};
 use crate::pipeline::handle::HandleResult;
 use crate::zones::transfer::OutgoingTransfer;
 

@@ -6,10 +6,7 @@
 use std::net::UdpSocket;
 
 use nix::errno::Errno;
-use portolan_datagram::BatchReceiver;
-use portolan_datagram::LocalAddress;
-use portolan_datagram::MAX_RECEIVE_BATCH;
-use portolan_datagram::ReceivedDatagram;
+use portolan_datagram::{BatchReceiver, LocalAddress, MAX_RECEIVE_BATCH, ReceivedDatagram};
 use portolan_proto::HEADER_LEN;
 
 use super::peer::PeerAddr;
@@ -110,9 +107,7 @@ mod tests {
     use std::net::Ipv4Addr;
     use std::time::Duration;
 
-    use nix::sys::socket::SockaddrIn;
-    use nix::sys::socket::setsockopt;
-    use nix::sys::socket::sockopt;
+    use nix::sys::socket::{SockaddrIn, setsockopt, sockopt};
 
     use super::*;
 

@@ -10,9 +10,7 @@ use std::net::UdpSocket;
 use std::ops::Range;
 
 use nix::errno::Errno;
-use portolan_datagram::BatchSender;
-use portolan_datagram::LocalAddress;
-use portolan_datagram::SendControl;
+use portolan_datagram::{BatchSender, LocalAddress, SendControl};
 
 use super::peer::PeerAddr;
 use crate::pipeline::writer::UDP_PAYLOAD;
@@ -244,17 +242,10 @@ const MAX_RUN_SIZE: usize = 65_000;
 
 #[cfg(test)]
 mod tests {
-    use std::net::IpAddr;
-    use std::net::Ipv4Addr;
-    use std::net::Ipv6Addr;
-    use std::net::SocketAddr;
-    use std::net::SocketAddrV6;
+    use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
     use std::time::Duration;
 
-    use nix::sys::socket::SockaddrIn;
-    use nix::sys::socket::SockaddrIn6;
-    use nix::sys::socket::setsockopt;
-    use nix::sys::socket::sockopt;
+    use nix::sys::socket::{SockaddrIn, SockaddrIn6, setsockopt, sockopt};
 
     use super::*;
 

@@ -1,13 +1,9 @@
 //! Client addresses in the kernel's socket address formats.
 
 use std::fmt::Debug;
-use std::net::IpAddr;
-use std::net::SocketAddr;
-use std::net::SocketAddrV6;
+use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
-use nix::sys::socket::SockaddrIn;
-use nix::sys::socket::SockaddrIn6;
-use nix::sys::socket::SockaddrLike;
+use nix::sys::socket::{SockaddrIn, SockaddrIn6, SockaddrLike};
 
 /// A client's socket address in the kernel's format for one address family, which is compact enough
 /// to store many per batch.

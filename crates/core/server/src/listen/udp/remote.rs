@@ -3,22 +3,18 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Query as DnsQuery;
-use portolan_proto::Rcode;
-use portolan_proto::ResponseWriter;
+use portolan_proto::{Query as DnsQuery, Rcode, ResponseWriter};
 
-use super::UdpWorker;
-use super::WorkerOutput;
 use super::inbox::QueryDatagram;
 use super::peer::PeerAddr;
+use super::{UdpWorker, WorkerOutput};
 use crate::clock::now;
-use crate::fast::FastPathContext;
-use crate::fast::FastPathResult;
-use crate::fast::ParsedQuery;
+use crate::fast::{FastPathContext, FastPathResult, ParsedQuery};
 use crate::listen::rrl::RateLimiter;
 use crate::metrics::tally::WorkerMetrics;
-use crate::pipeline::handle::HandleResult;
-use crate::pipeline::handle::{self};
+use crate::pipeline::handle::{
+    HandleResult, {self},
+};
 use crate::pipeline::received::ReceivedMessage;
 
 /// A UDP query from a client outside the local networks, to which rate limits apply.

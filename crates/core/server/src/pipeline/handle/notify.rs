@@ -1,14 +1,11 @@
 //! Handling of incoming NOTIFY messages, which announce that a zone has changed.
 
-use portolan_proto::Query;
-use portolan_proto::Rcode;
+use portolan_proto::{Query, Rcode};
 
 use crate::ListenerRouting;
-use crate::pipeline::handle::HandleResult;
-use crate::pipeline::handle::signed;
+use crate::pipeline::handle::{HandleResult, signed};
 use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::response_params;
+use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
 
 /// Answers a NOTIFY message. Returns `None` if the message is not a valid NOTIFY or its block

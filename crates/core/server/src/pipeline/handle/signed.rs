@@ -1,15 +1,12 @@
 //! TSIG verification of incoming messages.
 
-use portolan_proto::Query;
-use portolan_proto::Rcode;
+use portolan_proto::{Query, Rcode};
 use portolan_tsig::unix_seconds;
 
 use crate::RuntimeBlock;
-use crate::block::tsig::ResponseSigner;
-use crate::block::tsig::TsigRejection;
+use crate::block::tsig::{ResponseSigner, TsigRejection};
 use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::response_params;
+use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
 
 /// Verifies a message against the TSIG policy of `block`. Returns the signer for the response if

@@ -6,38 +6,17 @@ use std::time::Duration;
 
 use portolan_corefile::fallthrough::Fallthrough;
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_proto::Class;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Rdata;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{Class, Flags, Message, Name, Rdata, Rtype, Section};
 
 use super::*;
-use crate::BlockComponents;
-use crate::BlockHooks;
-use crate::LocalLayer;
-use crate::QueryEvent;
-use crate::QueryLog;
-use crate::RuntimeBlock;
-use crate::StartupProgress;
-use crate::Transport;
-use crate::testing::EmptyAnswerStage;
-use crate::testing::RecordingErrorLog;
-use crate::testing::a;
-use crate::testing::answer;
-use crate::testing::block;
-use crate::testing::cname;
-use crate::testing::layer;
-use crate::testing::name;
-use crate::testing::query;
-use crate::testing::query_with;
-use crate::testing::received;
-use crate::testing::routing;
-use crate::testing::run_query;
-use crate::testing::shared;
-use crate::testing::table;
+use crate::testing::{
+    EmptyAnswerStage, RecordingErrorLog, a, answer, block, cname, layer, name, query, query_with,
+    received, routing, run_query, shared, table,
+};
+use crate::{
+    BlockComponents, BlockHooks, LocalLayer, QueryEvent, QueryLog, RuntimeBlock, StartupProgress,
+    Transport,
+};
 
 /// A query log that records the answering directive, response code and size of each query.
 #[derive(Default)]

@@ -2,20 +2,15 @@
 
 use std::sync::Arc;
 
-use portolan_proto::Query;
-use portolan_proto::Rcode;
+use portolan_proto::{Query, Rcode};
 
-use crate::RuntimeBlock;
 use crate::block::tsig::ResponseSigner;
-use crate::pipeline;
 use crate::pipeline::handle::HandleResult;
 use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::response_params;
+use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
-use crate::zones::transfer::OutgoingTransfer;
-use crate::zones::transfer::TransferDecision;
-use crate::zones::transfer::TransferHandler;
+use crate::zones::transfer::{OutgoingTransfer, TransferDecision, TransferHandler};
+use crate::{RuntimeBlock, pipeline};
 
 /// Starts a zone transfer by writing its first message to `out`, or writes the error response.
 pub(super) fn begin(

@@ -2,27 +2,16 @@
 
 use std::sync::Arc;
 
-use portolan_forward::ForwardAnswer;
-use portolan_forward::ForwardError;
-use portolan_proto::DecodedReply;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
+use portolan_forward::{ForwardAnswer, ForwardError};
+use portolan_proto::{DecodedReply, Message, Query, Rcode};
 
-use super::OriginalQuery;
-use super::PendingQuery;
-use crate::Chase;
-use crate::ResponseRewriter;
+use super::{OriginalQuery, PendingQuery};
 use crate::clock::now;
-use crate::pipeline;
-use crate::pipeline::QueryContext;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
-use crate::pipeline::aliases;
-use crate::pipeline::aliases::CnameChain;
-use crate::pipeline::aliases::MAX_ALIASES;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
+use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::aliases::{CnameChain, MAX_ALIASES};
+use crate::pipeline::received::{ReceivedMessage, ServerState};
+use crate::pipeline::{QueryContext, aliases};
+use crate::{Chase, ResponseRewriter, pipeline};
 
 impl PendingQuery {
     /// Returns whether any rule may rewrite a CNAME target in the answer.

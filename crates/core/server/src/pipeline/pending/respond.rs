@@ -4,37 +4,20 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use portolan_forward::ForwardAnswer;
-use portolan_forward::ForwardError;
-use portolan_forward::QueryOrigin;
-use portolan_forward::Question;
-use portolan_forward::UnfinishedQuery;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rrset;
+use portolan_forward::{ForwardAnswer, ForwardError, QueryOrigin, Question, UnfinishedQuery};
+use portolan_proto::{Flags, Message, Query, Rcode, Rrset};
 use tokio::time::sleep;
 
 use super::PendingQuery;
-use crate::QueryEvent;
-use crate::ResponseRewriter;
-use crate::RuntimeBlock;
 use crate::clock::now;
 use crate::local::ttl_limit::ttl_limit;
 use crate::metrics::tally::WorkerMetrics;
-use crate::pipeline;
-use crate::pipeline::handle;
 use crate::pipeline::handle::HandleResult;
-use crate::pipeline::outcome;
-use crate::pipeline::received;
-use crate::pipeline::received::ReceivedMessage;
-use crate::pipeline::received::ServerState;
-use crate::pipeline::relay;
+use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::pipeline::stages::forward;
-use crate::pipeline::writer;
-use crate::pipeline::writer::NO_SIZE_LIMIT;
-use crate::pipeline::writer::ResponseParams;
+use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
+use crate::pipeline::{handle, outcome, received, relay, writer};
+use crate::{QueryEvent, ResponseRewriter, RuntimeBlock, pipeline};
 
 /// The details of a pending query's response that metrics and logs need.
 struct ResponseSummary<'a> {

@@ -7,37 +7,21 @@ use std::mem;
 use std::sync::Arc;
 
 use portolan_forward::Resolver;
-use portolan_proto::Class;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Message;
-use portolan_proto::Name;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::ReplyRecord;
-use portolan_proto::RrsetRef;
-use portolan_proto::Rtype;
-use portolan_proto::Section;
+use portolan_proto::{
+    Class, DecodedReply, Flags, Message, Name, Query, Rcode, ReplyRecord, RrsetRef, Rtype, Section,
+};
 
 use super::StageRunner;
-use crate::Chase;
-use crate::ChaseKind;
-use crate::ResponseRewriter as _;
-use crate::pipeline;
-use crate::pipeline::QueryContext;
-use crate::pipeline::QueryProgress;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
-use crate::pipeline::aliases::CnameChain;
-use crate::pipeline::aliases::MAX_ALIASES;
-use crate::pipeline::aliases::is_answered_by_cname;
-use crate::pipeline::aliases::may_redirect;
-use crate::pipeline::aliases::query_for_target;
-use crate::pipeline::aliases::redirect;
-use crate::pipeline::aliases::redirected;
+use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::aliases::{
+    CnameChain, MAX_ALIASES, is_answered_by_cname, may_redirect, query_for_target, redirect,
+    redirected,
+};
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::pending::OriginalQuery;
 use crate::pipeline::received::ReceivedMessage;
+use crate::pipeline::{QueryContext, QueryProgress};
+use crate::{Chase, ChaseKind, ResponseRewriter as _, pipeline};
 
 impl StageRunner<'_> {
     /// Applies any rule for CNAME targets to a partial response, then resolves its target.

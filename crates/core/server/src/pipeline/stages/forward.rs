@@ -1,26 +1,16 @@
 //! Answers from the cache, and the questions that are sent to upstreams.
 
-use portolan_forward::ForwardAnswer;
-use portolan_forward::ImmediateAnswer;
-use portolan_forward::Question;
-use portolan_forward::Resolver;
-use portolan_forward::Transport as UpstreamTransport;
-use portolan_proto::Ede;
-use portolan_proto::Message;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
+use portolan_forward::{
+    ForwardAnswer, ImmediateAnswer, Question, Resolver, Transport as UpstreamTransport,
+};
+use portolan_proto::{Ede, Message, Query, Rcode};
 
 use super::StageRunner;
-use crate::RuntimeBlock;
-use crate::Transport;
 use crate::local::ttl_limit::ttl_limit;
-use crate::pipeline::QueryProgress;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
-use crate::pipeline::outcome::OutcomeKind;
-use crate::pipeline::outcome::QueryOutcome;
-use crate::pipeline::relay;
-use crate::pipeline::writer;
+use crate::pipeline::QueryProgress::{Done, Pending};
+use crate::pipeline::outcome::{OutcomeKind, QueryOutcome};
+use crate::pipeline::{QueryProgress, relay, writer};
+use crate::{RuntimeBlock, Transport};
 
 impl StageRunner<'_> {
     /// Answers from the cache, or returns a pending query for the upstreams and leaves its question

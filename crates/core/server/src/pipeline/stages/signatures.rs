@@ -7,8 +7,7 @@ use portolan_proto::Rcode;
 use super::StageRunner;
 use crate::SigningJob;
 use crate::pipeline::QueryProgress;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
+use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::wait_condition::WaitCondition;
 
 impl StageRunner<'_> {

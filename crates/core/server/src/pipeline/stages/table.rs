@@ -1,28 +1,18 @@
 //! Answers from the record table.
 
 use portolan_corefile::unknown_action::UnknownAction;
-use portolan_proto::DecodedReply;
-use portolan_proto::Flags;
-use portolan_proto::Query;
-use portolan_proto::Rcode;
-use portolan_proto::Rrset;
-use portolan_proto::RrsetRef;
+use portolan_proto::{DecodedReply, Flags, Query, Rcode, Rrset, RrsetRef};
 
 use super::StageRunner;
-use crate::Stage;
 use crate::block::startup::cap_ttls;
-use crate::local;
-use crate::local::ChainEnd;
-use crate::local::LocalLayer;
-use crate::local::LocalLookup;
-use crate::pipeline::QueryProgress;
-use crate::pipeline::QueryProgress::Done;
-use crate::pipeline::QueryProgress::Pending;
+use crate::local::{ChainEnd, LocalLayer, LocalLookup};
+use crate::pipeline::QueryProgress::{Done, Pending};
 use crate::pipeline::aliases::may_redirect;
 use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::wait_condition::WaitCondition;
-use crate::pipeline::writer;
 use crate::pipeline::writer::NegativeSoaParams;
+use crate::pipeline::{QueryProgress, writer};
+use crate::{Stage, local};
 
 impl StageRunner<'_> {
     /// Follows the CNAMEs of a stage's reply in the same way as those of local names.

@@ -7,9 +7,8 @@ use portolan_proto::Query;
 use portolan_zone::TransferEncoder;
 
 use crate::block::tsig::ResponseSigner;
-use crate::zones::transfer::TransferGrant;
-use crate::zones::transfer::TransferHandler;
 use crate::zones::transfer::limiter::TransferPermit;
+use crate::zones::transfer::{TransferGrant, TransferHandler};
 
 /// An outgoing zone transfer, with the messages that remain to be sent.
 #[derive(Debug)]

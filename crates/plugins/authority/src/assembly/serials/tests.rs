@@ -1,7 +1,6 @@
 use std::time::Duration;
 
-use portolan_zone::InputFile;
-use portolan_zone::Zone;
+use portolan_zone::{InputFile, Zone};
 
 use super::*;
 use crate::assembly::draft::ZoneProvenance;

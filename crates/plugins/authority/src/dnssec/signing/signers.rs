@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use portolan_problems::Problem;
-use portolan_problems::ProblemReporter;
+use portolan_problems::{Problem, ProblemReporter};
 use portolan_proto::Name;
 use portolan_zone::Zone;
-use portolan_zone::dnssec::Signer;
-use portolan_zone::dnssec::SigningPolicy;
-use portolan_zone::dnssec::ZoneKey;
+use portolan_zone::dnssec::{Signer, SigningPolicy, ZoneKey};
 use prometheus::IntCounterVec;
 use tokio::sync::watch;
 use tracing::error;

@@ -1,21 +1,18 @@
 //! Builds fully signed zone versions for secondaries. Queries and name changes never wait for this.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use portolan_proto::Name;
 use portolan_server::ServedZones;
-use portolan_zone::Unavailable;
-use portolan_zone::ZoneMap;
 use portolan_zone::dnssec::SignedZone;
+use portolan_zone::{Unavailable, ZoneMap};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use super::lock;
-use super::metrics::ExpirySeriesGuard;
-use super::metrics::SignatureExpiryGauges;
+use super::metrics::{ExpirySeriesGuard, SignatureExpiryGauges};
 use crate::dnssec::clock::now;
 
 /// The last signed versions of a block's zones. Like serials, they survive a reload, because one

@@ -3,8 +3,7 @@
 use std::fs;
 
 use portolan_proto::Name;
-use portolan_zone::InputFile;
-use portolan_zone::Zone;
+use portolan_zone::{InputFile, Zone};
 
 use super::ZoneStore;
 

@@ -7,25 +7,16 @@ use std::time::Duration;
 use portolan_problems::ProblemReporter;
 use portolan_proto::Name;
 use portolan_tsig::unix_seconds;
-use portolan_zone::LoadedZone;
-use portolan_zone::SoaTimes;
-use portolan_zone::TransferError;
-use portolan_zone::TransferProgress;
-use portolan_zone::Unavailable;
-use portolan_zone::Zone;
-use portolan_zone::is_newer;
+use portolan_zone::{
+    LoadedZone, SoaTimes, TransferError, TransferProgress, Unavailable, Zone, is_newer,
+};
 use tokio::sync::Notify;
-use tokio::time::Instant;
-use tokio::time::sleep_until;
-use tracing::error;
-use tracing::info;
-use tracing::warn;
+use tokio::time::{Instant, sleep_until};
+use tracing::{error, info, warn};
 
-use super::SecondarySnapshot;
-use super::SecondaryZoneSet;
+use super::{SecondarySnapshot, SecondaryZoneSet};
 use crate::clock::now;
-use crate::primary::PrimaryError;
-use crate::primary::PrimaryServer;
+use crate::primary::{PrimaryError, PrimaryServer};
 use crate::secondary::expiry::ExpiryGauge;
 use crate::secondary::problems;
 use crate::secondary::problems::RefreshError;

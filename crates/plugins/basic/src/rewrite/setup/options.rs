@@ -3,12 +3,9 @@
 use portolan_corefile::diagnostic::ConfigError;
 use portolan_corefile::token::Token;
 use portolan_corefile::words::ArgumentCursor;
-use portolan_proto::OPTION_NSID;
-use portolan_proto::OPTION_SUBNET;
+use portolan_proto::{OPTION_NSID, OPTION_SUBNET};
 
-use crate::rewrite::OptionAction;
-use crate::rewrite::OptionData;
-use crate::rewrite::OptionRewrite;
+use crate::rewrite::{OptionAction, OptionData, OptionRewrite};
 
 /// Reads `local ACTION CODE [DATA]`, `nsid ACTION` or `subnet ACTION [BITS BITS]`.
 pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<OptionRewrite, ConfigError> {

@@ -21,9 +21,7 @@ use std::collections::BTreeMap;
 use portolan_table::RecordRow;
 
 use super::process::SimulatedProcessState;
-use super::world::ClusterSimulation;
-use super::world::InjectedBug;
-use super::world::QuickRestart;
+use super::world::{ClusterSimulation, InjectedBug, QuickRestart};
 use crate::member::MemberId;
 
 /// The maximum propagation time of a change on any network, in milliseconds.

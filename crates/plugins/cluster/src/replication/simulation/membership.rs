@@ -8,12 +8,8 @@
 use rand::RngExt as _;
 
 use super::process::SimulatedProcessState;
-use super::world::ClusterSimulation;
-use super::world::InjectedBug;
-use super::world::SimulationEvent;
-use crate::wire::LeaveNotice;
-use crate::wire::Message;
-use crate::wire::SetVersion;
+use super::world::{ClusterSimulation, InjectedBug, SimulationEvent};
+use crate::wire::{LeaveNotice, Message, SetVersion};
 
 /// A failure is detected after 5 to 8 seconds.
 const DETECTION: std::ops::Range<u64> = 5_000..8_000;

@@ -5,13 +5,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use rand::RngExt as _;
 
-use super::super::MAX_GOSSIP;
-use super::super::ReplicationActions;
-use super::super::ReplicationNotice;
+use super::super::{MAX_GOSSIP, ReplicationActions, ReplicationNotice};
 use super::process::SimulatedProcessState;
-use super::world::ClusterSimulation;
-use super::world::InjectedBug;
-use super::world::SimulationEvent;
+use super::world::{ClusterSimulation, InjectedBug, SimulationEvent};
 
 /// The interval between gossip rounds, in milliseconds.
 const GOSSIP_INTERVAL: u64 = 100;

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_target::HealthBallot;
-use portolan_target::PeerVotes;
+use portolan_target::{HealthBallot, PeerVotes};
 
 use super::world::ClusterSimulation;
 use crate::features::ProtocolFeatures;

@@ -1,29 +1,19 @@
 //! The discrete-event loop of the cluster simulation.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
-use std::collections::BinaryHeap;
-use std::net::IpAddr;
-use std::net::Ipv4Addr;
-use std::time::Duration;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portolan_table::RecordRow;
-use rand::RngExt as _;
-use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
+use rand::{RngExt as _, SeedableRng as _};
 
-use super::super::LocalChange;
-use super::super::ReplicationActions;
-use super::super::ReplicationState;
-use super::history::HistoryStep;
-use super::history::SimulationHistory;
+use super::super::{LocalChange, ReplicationActions, ReplicationState};
+use super::history::{HistoryStep, SimulationHistory};
 use super::network::NetworkLinks;
-use super::process::SimulatedProcess;
-use super::process::SimulatedProcessState;
-use super::process::address;
+use super::process::{SimulatedProcess, SimulatedProcessState, address};
 use super::votes::VotingScenario;
 use crate::config::ReplicationRules;
 use crate::features::ProtocolFeatures;

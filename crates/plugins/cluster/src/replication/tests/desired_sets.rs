@@ -1,16 +1,11 @@
 //! Tests of the desired sets that publishers get from other members.
 
-use portolan_table::DesiredRecord;
-use portolan_table::JobLeader;
-use portolan_table::JobOffers;
-use portolan_table::PeerPublishState;
-use portolan_table::Precedence;
-use portolan_table::RecordSource;
-use portolan_table::SourceCaption;
+use portolan_table::{
+    DesiredRecord, JobLeader, JobOffers, PeerPublishState, Precedence, RecordSource, SourceCaption,
+};
 
 use super::*;
-use crate::wire::DesiredSet;
-use crate::wire::DesiredSetRequest;
+use crate::wire::{DesiredSet, DesiredSetRequest};
 
 /// The job that all offer.
 const JOB: u64 = 7;

@@ -1,8 +1,6 @@
 //! Tests of names that are derived from patterns.
 
-use portolan_text::NamePattern;
-use portolan_text::PatternSegment;
-use portolan_text::Placeholder;
+use portolan_text::{NamePattern, PatternSegment, Placeholder};
 
 use super::*;
 use crate::pattern::DerivedNames;

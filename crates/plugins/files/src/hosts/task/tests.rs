@@ -2,13 +2,11 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
-use portolan_corefile::position::Located;
-use portolan_corefile::position::SourcePosition;
+use portolan_corefile::position::{Located, SourcePosition};
 
 use super::*;
 use crate::fixture;
-use crate::fixture::BATCH_TIMEOUT;
-use crate::fixture::RunningTask;
+use crate::fixture::{BATCH_TIMEOUT, RunningTask};
 
 type HostsFixture = fixture::FilesFixture<HostsMetrics>;
 

@@ -1,8 +1,7 @@
 //! The Corefile that is being written, and the notes about it.
 
 use anyhow::anyhow;
-use portolan_config::LoadOptions;
-use portolan_config::load_corefile;
+use portolan_config::{LoadOptions, load_corefile};
 
 /// A Corefile under construction, with the notes for the user.
 #[derive(Default)]

@@ -1,12 +1,9 @@
 //! The flags of one instance of external-dns, and the variables that their values refer to.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 
 /// The external-dns flags that have not been translated yet.
 pub(super) struct ExternalDnsFlags {

@@ -5,8 +5,7 @@ use anyhow::ensure;
 
 use super::container;
 use super::draft::CorefileDraft;
-use super::flags::ExternalDnsFlags;
-use super::flags::is_flag_name;
+use super::flags::{ExternalDnsFlags, is_flag_name};
 use super::node::YamlNode;
 
 /// The values that become flags. A list repeats its flag.

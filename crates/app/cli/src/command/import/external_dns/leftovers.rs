@@ -1,8 +1,7 @@
 //! Reports the flags that have no translation, by name only.
 
 use super::draft::CorefileDraft;
-use super::flags::ExternalDnsFlags;
-use super::flags::is_flag_name;
+use super::flags::{ExternalDnsFlags, is_flag_name};
 
 /// Unsupported flags whose loss would publish different records, each with its remedy.
 const FILTERS: [(&str, &str); 4] = [

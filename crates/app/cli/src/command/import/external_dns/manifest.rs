@@ -1,14 +1,12 @@
 //! Finds external-dns in a YAML file: Helm values, a `HelmRelease` of Flux, or a workload.
 
-use anyhow::anyhow;
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 use portolan_yaml::YamlDocument;
 
-use super::container;
 use super::draft::CorefileDraft;
 use super::flags::ExternalDnsFlags;
-use super::helm;
 use super::node::YamlNode;
+use super::{container, helm};
 
 /// The description of one instance of external-dns.
 #[derive(Clone, Copy)]

@@ -1,8 +1,6 @@
 //! A position in a YAML document, which may be missing.
 
-use portolan_yaml::NodeId;
-use portolan_yaml::TooComplexError;
-use portolan_yaml::YamlDocument;
+use portolan_yaml::{NodeId, TooComplexError, YamlDocument};
 
 /// A node of a document. A missing node has no text, items or entries.
 #[derive(Clone, Copy)]

@@ -2,14 +2,10 @@
 
 use std::net::Ipv6Addr;
 
-use anyhow::Context as _;
-use anyhow::bail;
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 use portolan_publish::PublishProvider;
 
-use super::draft::CorefileDraft;
-use super::draft::PUBLISHER;
-use super::draft::SECRET_VARIABLE;
+use super::draft::{CorefileDraft, PUBLISHER, SECRET_VARIABLE};
 use super::flags::ExternalDnsFlags;
 
 /// Writes the arguments of `publish`, and the properties of its provider.

@@ -4,8 +4,7 @@ use std::ops::RangeInclusive;
 
 use anyhow::ensure;
 use portolan_publish::PublishProvider;
-use sha2::Digest as _;
-use sha2::Sha256;
+use sha2::{Digest as _, Sha256};
 
 use super::draft::CorefileDraft;
 use super::flags::ExternalDnsFlags;

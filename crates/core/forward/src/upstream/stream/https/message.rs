@@ -6,19 +6,12 @@ use std::error::Error;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use http_body_util::BodyExt as _;
-use http_body_util::Limited;
-use hyper::HeaderMap;
-use hyper::Response;
-use hyper::StatusCode;
-use hyper::body::Body;
-use hyper::body::Incoming;
-use hyper::header;
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::{Body, Incoming};
+use hyper::{HeaderMap, Response, StatusCode, header};
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::upstream::error::ExchangeErrorKind;
-use crate::upstream::error::ExchangeStep;
-use crate::upstream::error::StepError;
+use crate::upstream::error::{ExchangeErrorKind, ExchangeStep, StepError};
 use crate::upstream::stream::large_responses::ResponseMemoryBudget;
 
 /// Media type of DNS messages (RFC 8484 §6).
@@ -106,8 +99,7 @@ pub(super) fn base64url(octets: &[u8]) -> String {
 mod tests {
     use std::convert::Infallible;
     use std::pin::Pin;
-    use std::task::Context;
-    use std::task::Poll;
+    use std::task::{Context, Poll};
     use std::time::Duration;
 
     use http_body_util::Full;

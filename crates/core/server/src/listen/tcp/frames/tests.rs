@@ -2,18 +2,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpListener;
-use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
+use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::ClientLimits;
 use crate::clock::now;
-use crate::listen::connections::BufferKind;
-use crate::listen::connections::BufferedBytes;
-use crate::listen::connections::ConnectionRegistry;
-use crate::testing;
+use crate::listen::connections::{BufferKind, BufferedBytes, ConnectionRegistry};
+use crate::{ClientLimits, testing};
 
 #[tokio::test]
 async fn messages_are_split_however_the_bytes_arrive() {

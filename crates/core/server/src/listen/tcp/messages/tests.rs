@@ -3,9 +3,8 @@ use std::sync::atomic::Ordering;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::ClientLimits;
 use crate::clock::now;
-use crate::testing;
+use crate::{ClientLimits, testing};
 
 #[test]
 fn the_connection_with_the_most_unsent_bytes_is_evicted() {

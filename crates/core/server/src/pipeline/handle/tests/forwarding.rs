@@ -1,33 +1,21 @@
 //! Tests of queries that are forwarded to an upstream.
 
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use portolan_forward::CacheConfig;
-use portolan_forward::CacheLabels;
-use portolan_forward::ForwardConfig;
-use portolan_forward::ForwardContext;
-use portolan_forward::ForwardStanza;
-use portolan_forward::Resolver;
-use portolan_forward::ResponseCache;
-use portolan_forward::UpstreamConfig;
-use portolan_proto::Ede;
-use portolan_proto::HEADER_LEN;
-use portolan_testkit::upstream::FakeUpstream;
-use portolan_testkit::upstream::ReplyBuilder;
-use portolan_testkit::upstream::UpstreamAction;
+use portolan_forward::{
+    CacheConfig, CacheLabels, ForwardConfig, ForwardContext, ForwardStanza, Resolver,
+    ResponseCache, UpstreamConfig,
+};
+use portolan_proto::{Ede, HEADER_LEN};
+use portolan_testkit::upstream::{FakeUpstream, ReplyBuilder, UpstreamAction};
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::LookupLog;
-use crate::Transport;
-use crate::fast::FastPathContext;
-use crate::fast::FastPathResult;
-use crate::fast::ParsedBatch;
-use crate::fast::WorkerScratch;
+use crate::fast::{FastPathContext, FastPathResult, ParsedBatch, WorkerScratch};
+use crate::{LookupLog, Transport};
 
 /// Builds a resolver with one upstream that serves clients in `allow_from`.
 pub(super) async fn resolver(

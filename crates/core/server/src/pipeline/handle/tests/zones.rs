@@ -1,22 +1,12 @@
 //! Tests of queries for names in served zones.
 
 use portolan_testkit::upstream::FakeUpstream;
-use portolan_zone::InputFile;
-use portolan_zone::Unavailable;
-use portolan_zone::Zone;
-use portolan_zone::ZoneMap;
+use portolan_zone::{InputFile, Unavailable, Zone, ZoneMap};
 
-use super::forwarding::resolver;
-use super::forwarding::respond;
+use super::forwarding::{resolver, respond};
 use super::*;
-use crate::DnsRequest;
-use crate::FilterVerdict;
-use crate::QueryFilter;
-use crate::ServedZones;
-use crate::Stage;
-use crate::StageResult;
-use crate::ZoneStage;
 use crate::testing::AnswersOnlyFilter;
+use crate::{DnsRequest, FilterVerdict, QueryFilter, ServedZones, Stage, StageResult, ZoneStage};
 
 /// The records that every test zone starts with.
 const ZONE_HEADER: &str = "$TTL 300\n@ SOA ns a 1 2 3 4 60\n@ NS ns\nns A 192.0.2.53\n";
