@@ -121,6 +121,11 @@ old-member: first-release
     PORTOLAN_OLD_MEMBER="$PWD/target/first-release/first" cargo nextest run --locked --test integration \
         -E 'test(/^gossip::mixed_versions::|^docker::(requests|swarm)::|^cli::released::/)'
 
+# Test the promised times exactly, one test at a time. Needs an idle machine.
+[group('long tests')]
+strict-timing:
+    PORTOLAN_STRICT_TIMING=1 cargo nextest run --locked --test integration -j 1 -E '({{ waiting }}) - ({{ packed }})'
+
 # Run every directive on two hosts for an hour, with faults. Needs root.
 [group('long tests')]
 soak seconds="3600": dist
@@ -130,12 +135,12 @@ soak seconds="3600": dist
 # Let a secondary follow two members through an hour of changes.
 [group('long tests')]
 soak-zones seconds="3600":
-    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture gossip::secondary a_large_zone_comes_in
+    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture gossip::secondary large_zone_is_always_transferred_completely
 
 # Validate a signed zone and its secondaries through an hour of changes.
 [group('long tests')]
 soak-dnssec seconds="3600":
-    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture timing_validators_find_no_fault
+    PORTOLAN_SOAK_SECONDS={{ seconds }} cargo test --locked --test integration -- --nocapture timing_validation_succeeds_while_containers_start_and_stop
 
 # These tests run without nextest, which would end them after five minutes.
 # Publish for an hour to faulty providers, then beside another writer and in a partition.

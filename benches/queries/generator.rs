@@ -238,7 +238,7 @@ impl QueryGenerator {
         match self.selection {
             NameSelection::Known(count) => names::write_known(&mut self.octets, self.next, count),
             NameSelection::Unknown(round) => {
-                names::write_unknown(&mut self.octets, round, self.next)
+                names::write_unknown(&mut self.octets, round, self.next);
             }
         }
         self.octets.extend_from_slice(&[0, 1, 0, 1]);

@@ -6,11 +6,11 @@
 #[path = "../../crates/core/server/src/listen/proxyproto/header.rs"]
 mod header;
 
-use header::Header;
+use header::ParsedProxyHeader;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|octets: &[u8]| {
-    if let whole @ Header::Whole { length, .. } = Header::read(octets) {
-        assert_eq!(Header::read(&octets[..length]), whole);
+    if let whole @ ParsedProxyHeader::Complete { length, .. } = ParsedProxyHeader::read(octets) {
+        assert_eq!(ParsedProxyHeader::read(&octets[..length]), whole);
     }
 });

@@ -377,7 +377,7 @@ impl Supervisor {
                         continue;
                     }
                     config = self.bindings.wait_for_new_address(&self.services.server) => {
-                        waiting = signals.until_stop(self.rebind(&config)).await;
+                        waiting = Box::pin(signals.until_stop(self.rebind(&config))).await;
                         continue;
                     }
                     () = &mut inspection => {

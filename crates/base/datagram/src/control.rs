@@ -140,7 +140,7 @@ impl ControlInfo {
             let number = |octets: &[u8]| octets.first_chunk().copied().map(i32::from_ne_bytes);
             match (number(rest), number(&rest[4..])) {
                 (Some(libc::IPPROTO_IP), Some(libc::IP_PKTINFO)) => {
-                    info.local = LocalAddress::v4(data)
+                    info.local = LocalAddress::v4(data);
                 }
                 (Some(libc::IPPROTO_IPV6), Some(libc::IPV6_PKTINFO)) => {
                     info.local = LocalAddress::v6(data);

@@ -95,7 +95,7 @@ impl TableSnapshot {
                 for qtype in [Rtype::A, Rtype::AAAA] {
                     match self.lookup(view.id, &name, qtype) {
                         LayerLookup::Answer(set) => {
-                            addresses.extend(set.rdata().filter_map(address_from_rdata))
+                            addresses.extend(set.rdata().filter_map(address_from_rdata));
                         }
                         LayerLookup::Cname(set) => target = set.target(),
                         _ => {}

@@ -20,7 +20,6 @@ use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-pub use crate::wait::eventually as wait_for;
 use crate::wait::{eventually, eventually_within};
 
 /// The ports that tests choose from: above the well-known ones and below Linux's ephemeral range.

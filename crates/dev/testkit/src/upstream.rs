@@ -387,7 +387,7 @@ fn flatten(action: UpstreamAction, after: Duration, out: &mut Vec<(Duration, Act
     match action {
         UpstreamAction::Send(message) => out.push((after, ActionStep::Message(message))),
         UpstreamAction::SendFrom(addr, message) => {
-            out.push((after, ActionStep::From(addr, message)))
+            out.push((after, ActionStep::From(addr, message)));
         }
         UpstreamAction::Octets(octets) => out.push((after, ActionStep::Octets(octets))),
         UpstreamAction::After(more, action) => flatten(*action, after + more, out),

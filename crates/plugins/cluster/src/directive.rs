@@ -170,7 +170,7 @@ fn read_property(
             cluster.rules.leave_hold = read_value(words, values::leave_hold)?;
         }
         "cluster_max_records" => {
-            cluster.rules.max_records = read_value(words, values::max_records)?
+            cluster.rules.max_records = read_value(words, values::max_records)?;
         }
         "cluster_secret" => {
             return Err(words.error(

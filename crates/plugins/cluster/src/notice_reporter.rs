@@ -54,7 +54,7 @@ impl NoticeReporter {
             }
             ReplicationNotice::NameClash(..) => self.metrics.name_clashes.inc(),
             ReplicationNotice::Converged { lag, .. } => {
-                self.metrics.convergence.observe(lag.as_secs_f64())
+                self.metrics.convergence.observe(lag.as_secs_f64());
             }
             ReplicationNotice::BadMessage(problem) => {
                 self.metrics.bad_messages.inc();
@@ -65,7 +65,7 @@ impl NoticeReporter {
                 );
             }
             ReplicationNotice::Refused { records, .. } => {
-                self.metrics.refused_records.inc_by(records as u64)
+                self.metrics.refused_records.inc_by(records as u64);
             }
             ReplicationNotice::TooMany {
                 unshared,

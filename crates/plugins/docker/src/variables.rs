@@ -87,7 +87,7 @@ impl<'de> Visitor<'de> for EnvironmentVisitor {
         while let Some(EnvironmentEntry(variable)) = list.next_element()? {
             match variable {
                 Some((NginxVariableName::VirtualHost, value)) => {
-                    variables.virtual_host = Some(value)
+                    variables.virtual_host = Some(value);
                 }
                 Some((NginxVariableName::Multiports, value)) => variables.multiports = Some(value),
                 None => {}

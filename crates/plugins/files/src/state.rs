@@ -175,7 +175,7 @@ impl FileTracker {
                 }
                 PathListing::Missing => self.set_error(index, Some(PathErrorKind::Missing)),
                 PathListing::Unreadable(error) => {
-                    self.set_error(index, Some(PathErrorKind::from(error)))
+                    self.set_error(index, Some(PathErrorKind::from(error)));
                 }
             }
         }
@@ -231,7 +231,7 @@ impl FileTracker {
         entry.is_open = matches!(outcome, ReadOutcome::OpenForWriting);
         match outcome {
             ReadOutcome::Unsettled | ReadOutcome::OpenForWriting => {
-                entry.due = Some(now + RETRY_AFTER)
+                entry.due = Some(now + RETRY_AFTER);
             }
             ReadOutcome::Read(seen) => {
                 entry.due = seen.recent.then(|| now + VERIFY_AFTER);

@@ -135,7 +135,7 @@ impl<'de> Visitor<'de> for PruningVisitor<'_, '_> {
             };
             match inner {
                 Some(inner) => {
-                    drop(kept.insert(key, map.next_value_seed(PruningVisitor(reader, inner))?))
+                    drop(kept.insert(key, map.next_value_seed(PruningVisitor(reader, inner))?));
                 }
                 None => drop(map.next_value::<IgnoredAny>()?),
             }

@@ -165,7 +165,7 @@ impl PoolDraft {
             "all_down" if consume_keyword(words, "all") => pool.all_down = AllDownPolicy::All,
             "all_down" if consume_keyword(words, "last") => pool.all_down = AllDownPolicy::Last,
             "all_down" if consume_keyword(words, "nodata") => {
-                pool.all_down = AllDownPolicy::Fallback(Vec::new())
+                pool.all_down = AllDownPolicy::Fallback(Vec::new());
             }
             "all_down" => {
                 let targets = words

@@ -239,7 +239,7 @@ impl Provider for HttpProvider {
                 }
             }
             OwnershipMode::Comment => {
-                listing.record_owners_from_comments(&records, ownership_names)
+                listing.record_owners_from_comments(&records, ownership_names);
             }
             OwnershipMode::None => {
                 let sent = &mut memory.sent;

@@ -146,10 +146,8 @@ impl<'a> GenerationBuilder<'a> {
         for ((scheme, port), (key, names)) in by_port(block) {
             let interfaces = &self.listeners.interfaces;
             for (listener, bind) in listeners_among(&block.bind, scheme, port, interfaces)? {
-                self.next
-                    .plan
-                    .locations
-                    .add_listener(listener, bind.unwrap_or_else(|| key.clone()));
+                let location = bind.unwrap_or_else(|| key.clone());
+                self.next.plan.locations.add_listener(listener, location);
                 let zone = longest_zone(&zones);
                 let (label, zone) = (listener.label(), zone.to_string());
                 let view = block.view_name();
@@ -195,14 +193,9 @@ impl<'a> GenerationBuilder<'a> {
                 route.extend(names.iter().map(|name| (name.clone(), Arc::clone(&built))));
             }
         }
-        let active_block = ActiveBlock::new(
-            block,
-            &local.layers,
-            pipeline.active_zones,
-            resolver,
-            built_blocks,
-        );
-        self.next.blocks.push(active_block);
+        let zones = pipeline.active_zones;
+        let active = ActiveBlock::new(block, &local.layers, zones, resolver, built_blocks);
+        self.next.blocks.push(active);
         Ok(())
     }
 

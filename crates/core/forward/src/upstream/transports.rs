@@ -161,7 +161,7 @@ impl UpstreamTransports {
             match exchanged {
                 Ok(message) => break (message, network),
                 Err(error) if edns && matches!(error.cause, ExchangeErrorKind::NoEdns) => {
-                    edns = false
+                    edns = false;
                 }
                 Err(error) => {
                     if edns && error.is_timeout() {

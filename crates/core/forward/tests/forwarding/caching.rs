@@ -177,7 +177,7 @@ async fn verify_falls_back_when_upstreams_fail_or_are_slow() {
 async fn popular_entries_are_fetched_again_before_they_expire() {
     let upstream = FakeUpstream::answering().await.unwrap();
     let setup = with_cache(&upstream, |config| {
-        config.prefetch = Some(PrefetchConfig::new(3))
+        config.prefetch = Some(PrefetchConfig::new(3));
     })
     .await;
     let question = question("a.example");

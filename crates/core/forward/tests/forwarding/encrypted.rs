@@ -251,7 +251,7 @@ async fn a_slow_query_does_not_hold_up_the_others() {
     let front = trust.front(&backend).await;
     let setup = trust
         .setup(&[front.addr()], |config| {
-            config.policy = SelectionPolicy::Random
+            config.policy = SelectionPolicy::Random;
         })
         .await;
     let slow = question("slow.example");

@@ -21,7 +21,7 @@ async fn a_black_hole_costs_one_hedge_delay_and_is_then_avoided() {
     let dead = FakeUpstream::black_hole().await.unwrap();
     let good = FakeUpstream::answering().await.unwrap();
     let setup = ResolverFixture::new(&[&dead, &good], |config| {
-        config.policy = SelectionPolicy::RoundRobin
+        config.policy = SelectionPolicy::RoundRobin;
     })
     .await;
     let started = Instant::now();
@@ -188,7 +188,7 @@ async fn error_rcodes_are_hidden_while_one_upstream_is_healthy() {
             .unwrap();
         let good = FakeUpstream::answering().await.unwrap();
         let setup = ResolverFixture::new(&[&bad, &good], |config| {
-            config.policy = SelectionPolicy::Random
+            config.policy = SelectionPolicy::Random;
         })
         .await;
         for index in 0..60 {

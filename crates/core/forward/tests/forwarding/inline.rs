@@ -48,7 +48,7 @@ async fn an_inline_forwarder_can_block_on_its_own_thread() {
             assert!(forwarder.forward(&question, task).is_ok());
             while !forwarder.is_idle() {
                 forwarder.poll(Some(listener.as_fd()), |_, outcome| {
-                    assert!(matches!(outcome, InlineOutcome::Answer { .. }))
+                    assert!(matches!(outcome, InlineOutcome::Answer { .. }));
                 });
             }
         }

@@ -205,7 +205,7 @@ impl UdpWorker {
                 );
                 match step {
                     HandleResult::Respond => {
-                        outgoing.outbox.push(response, query.peer, query.local)
+                        outgoing.outbox.push(response, query.peer, query.local);
                     }
                     HandleResult::Resolve(pending) => {
                         self.resolve(*pending, missed.as_ref(), query, outgoing);
@@ -268,7 +268,7 @@ impl UdpWorker {
             ) {
                 HandleResult::Respond => outgoing.outbox.push(response, query.peer, query.local),
                 HandleResult::Resolve(pending) => {
-                    self.resolve(*pending, missed.as_ref(), query, outgoing)
+                    self.resolve(*pending, missed.as_ref(), query, outgoing);
                 }
                 HandleResult::NoResponse | HandleResult::Transfer(_) => {}
             }

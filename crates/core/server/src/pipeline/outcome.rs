@@ -27,7 +27,7 @@ pub(crate) struct QueryOutcome {
 /// The outcomes that follow-up queries and traces treat specially.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutcomeKind {
-    Ordinary,
+    Other,
     /// A query filter rejected the query.
     Filtered,
     /// The client may not use the upstreams.
@@ -44,7 +44,7 @@ impl QueryOutcome {
             rcode: Some(rcode),
             error: None,
             ede: None,
-            kind: OutcomeKind::Ordinary,
+            kind: OutcomeKind::Other,
         }
     }
 

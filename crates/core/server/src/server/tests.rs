@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use portolan_forward::UpstreamConfig;
 use portolan_proto::{Message, Rcode, Rdata, Rtype};
-use portolan_testkit::process::{free_port, pause, wait_for};
+use portolan_testkit::process::{free_port, pause};
+use portolan_testkit::wait::eventually;
 use prometheus::Registry;
 use tokio_util::task::TaskTracker;
 
@@ -113,7 +114,7 @@ fn reconfiguration_keeps_adds_and_stops_listeners() {
     serve(&server, &[stays, begins]);
     assert_eq!(query_port(stays).unwrap().rcode(), Rcode::NOERROR);
     assert_eq!(query_port(begins).unwrap().rcode(), Rcode::NOERROR);
-    wait_for(|| (query_port(ends).is_none() && !accepts(ends)).then_some(())).expect("it ends");
+    eventually(|| (query_port(ends).is_none() && !accepts(ends)).then_some(())).expect("it ends");
 
     assert!(runtime.block_on(server.shut_down(Duration::from_secs(5))));
     assert!(query_port(stays).is_none());
@@ -139,7 +140,7 @@ fn a_listener_stops_although_queries_keep_coming() {
         }
         pause(Duration::from_millis(50));
         serve(&server, &[stays]);
-        let ended = wait_for(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, ends)).ok());
+        let ended = eventually(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, ends)).ok());
         done.store(true, Ordering::Relaxed);
         ended
     });
@@ -172,7 +173,7 @@ fn a_listener_stops_although_queries_wait_for_an_upstream() {
             upstream.recv_from(&mut buffer).unwrap();
         }
         serve(&server, &[free_port()]);
-        let ended = wait_for(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok());
+        let ended = eventually(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok());
         done.store(true, Ordering::Relaxed);
         ended
     });
@@ -229,9 +230,9 @@ fn an_evicted_connection_does_not_wait_for_its_client() {
 
     let _other = connect();
     let evicted = &server.shared.families.evicted;
-    wait_for(|| (evicted.get() == 1).then_some(())).expect("room is made");
+    eventually(|| (evicted.get() == 1).then_some(())).expect("room is made");
     let (acceptor, other) = (1, 1);
-    let left = wait_for(|| (server.queries.tasks().len() == acceptor + other).then_some(()));
+    let left = eventually(|| (server.queries.tasks().len() == acceptor + other).then_some(()));
     assert!(left.is_some(), "{} tasks", server.queries.tasks().len());
 }
 
@@ -273,7 +274,7 @@ fn a_client_with_too_many_pending_queries_gets_servfail_at_once() {
     let target = (Ipv4Addr::LOCALHOST, port);
     other.send_to(&query("x.test", Rtype::A), target).unwrap();
     let families = &server.shared.families;
-    wait_for(|| (families.pending.get() == 2).then_some(())).expect("it waits");
+    eventually(|| (families.pending.get() == 2).then_some(())).expect("it waits");
     assert_eq!(families.pending_rejected.get(), 3);
 }
 
@@ -302,7 +303,7 @@ fn a_long_waiting_query_is_evicted_by_a_new_one() {
         query[1] = id;
         socket.send(&query).unwrap();
         if id == 1 {
-            wait_for(|| (families.pending.get() == 1).then_some(())).expect("it waits");
+            eventually(|| (families.pending.get() == 1).then_some(())).expect("it waits");
             continue;
         }
         // The response arrives long before the upstream timeout.
@@ -313,7 +314,7 @@ fn a_long_waiting_query_is_evicted_by_a_new_one() {
         assert_eq!((response.id(), response.rcode()), (id - 1, Rcode::SERVFAIL));
     }
     assert_eq!(families.pending_rejected.get(), 2);
-    wait_for(|| (families.pending.get() == 1).then_some(())).expect("the last one waits");
+    eventually(|| (families.pending.get() == 1).then_some(())).expect("the last one waits");
 }
 
 #[test]
@@ -356,7 +357,7 @@ fn a_half_closed_connection_can_still_be_evicted() {
 
     let other = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
     let evicted = &server.shared.families.evicted;
-    wait_for(|| (evicted.get() == 1).then_some(())).expect("it makes room");
+    eventually(|| (evicted.get() == 1).then_some(())).expect("it makes room");
     pause(Duration::from_millis(500));
     // Only the data that the kernel has buffered arrives now.
     let mut rest = Vec::new();

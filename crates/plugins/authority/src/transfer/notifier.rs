@@ -201,7 +201,7 @@ impl ZoneNotifier {
                 match verdict {
                     NotifyOutcome::Acknowledged => self.acknowledged(apex, number),
                     NotifyOutcome::Refused => {
-                        self.report_failure(&apex, number, &NotifyError::Refused(rcode))
+                        self.report_failure(&apex, number, &NotifyError::Refused(rcode));
                     }
                     NotifyOutcome::Unsolicited => {}
                 }

@@ -31,7 +31,7 @@ impl ReplicationState {
             Ok(Message::Votes(votes)) => self.on_votes(votes, now),
             Ok(Message::Zones(zones)) => self.on_zones(zones, &mut actions),
             Ok(Message::DesiredSetRequest(request)) => {
-                self.on_desired_set_request(&request, now, &mut actions)
+                self.on_desired_set_request(&request, now, &mut actions);
             }
             Ok(Message::DesiredSet(desired_set)) => self.on_desired_set(desired_set),
             Err(error) => actions

@@ -72,7 +72,7 @@ impl MislabeledContainers {
         match (event.action, &event.name) {
             (EventAction::Start, _) => entry.is_running = true,
             (EventAction::Die | EventAction::Stop | EventAction::Destroy, _) => {
-                entry.is_running = false
+                entry.is_running = false;
             }
             (EventAction::Rename, Some(name)) => entry.name = name.as_str().into(),
             _ => {}

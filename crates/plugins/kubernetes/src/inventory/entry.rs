@@ -132,7 +132,7 @@ impl InventoryEntry {
             match read.names.binary_search_by(|it| it.name.cmp(&desired.name)) {
                 // Without its pods or Nodes, a Service was evaluated with the default target.
                 Ok(index) if self.key().kind == ResourceKind::Service => {
-                    read.names[index].clone_from(desired)
+                    read.names[index].clone_from(desired);
                 }
                 Err(index) if read.names.len() < MAX_NAMES => {
                     read.names.insert(index, desired.clone());

@@ -254,10 +254,10 @@ impl DynamicUpdate {
                     push(out, name, *rtype, Class::IN, *ttl, rdata);
                 }
                 UpdateOperation::DeleteName(name) => {
-                    push(out, name, Rtype::ANY, Class::ANY, 0, &[])
+                    push(out, name, Rtype::ANY, Class::ANY, 0, &[]);
                 }
                 UpdateOperation::DeleteSet(name, rtype) => {
-                    push(out, name, *rtype, Class::ANY, 0, &[])
+                    push(out, name, *rtype, Class::ANY, 0, &[]);
                 }
                 UpdateOperation::DeleteText(name, text) => {
                     push(out, name, Rtype::TXT, Class::NONE, 0, text);

@@ -121,7 +121,7 @@ pub(super) fn read_property(
 ) -> Result<(), ConfigError> {
     match words.current().text.as_str() {
         "ownership" => {
-            publish.plan.ownership = read(words, |text| parse_ownership(text, publish.provider))?
+            publish.plan.ownership = read(words, |text| parse_ownership(text, publish.provider))?;
         }
         "txt_prefix" => pending.txt_label = Some(read(words, parse_txt_prefix)?),
         "txt_wildcard" => pending.txt_wildcard = Some(read(words, parse_label)?),
@@ -153,7 +153,7 @@ pub(super) fn read_property(
                 .push(DomainFilter {
                     name: Name::root(),
                     is_below: false,
-                })
+                });
         }
         "proxied" => publish
             .plan

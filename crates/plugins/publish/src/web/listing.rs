@@ -73,13 +73,13 @@ impl ZoneListing {
         ownership_names: &OwnershipNames,
     ) {
         if let Some(ownership_name) = ownership_names.name_for(name, *rtype) {
-            let mark = ListedRecord {
+            let record = ListedRecord {
                 values: vec![ownership::text(owner)],
                 ..ListedRecord::default()
             };
             self.sets
                 .entry((ownership_name, Rtype::TXT))
-                .or_insert_with(|| (wire(Rtype::TXT, &[mark]), false));
+                .or_insert_with(|| (wire(Rtype::TXT, &[record]), false));
         }
     }
 

@@ -48,7 +48,7 @@ impl PendingQuery {
                     return;
                 }
                 HandleResult::Resolve(pending) if let Some(next) = pending.wait_condition() => {
-                    condition = next
+                    condition = next;
                 }
                 HandleResult::Resolve(pending) => {
                     return pending.resolve_and_respond(shared, None, out).await;
