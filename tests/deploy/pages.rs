@@ -15,7 +15,7 @@ fn sources() -> anyhow::Result<String> {
     for file in files_below(&crates)? {
         let is_source = file.extension() == Some(OsStr::new("rs"));
         let is_test = file.components().any(|part| part.as_os_str() == "tests");
-        if is_source && !is_test && !file.starts_with(crates.join("testkit")) {
+        if is_source && !is_test && !file.starts_with(crates.join("dev")) {
             all.push_str(&fs::read_to_string(file)?);
         }
     }

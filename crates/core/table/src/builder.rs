@@ -135,7 +135,7 @@ impl TableBuilder {
     }
 
     /// Takes the names that were added or removed since the last call, oldest first. Only the last
-    /// [`MAX_NAME_CHANGES`](crate::MAX_TURNOVER) are kept.
+    /// [`MAX_NAME_CHANGES`](crate::MAX_NAME_CHANGES) are kept.
     pub fn take_name_changes(&mut self) -> impl Iterator<Item = NameChange> + use<> {
         std::mem::take(&mut self.change_log).into_iter()
     }

@@ -7,7 +7,7 @@ use arc_swap::{ArcSwap, Guard};
 use crate::TableSnapshot;
 
 /// The table of local records: an atomic pointer to the current snapshot, shared by one
-/// [`TableBuilder`](crate::Builder) and all readers.
+/// [`TableBuilder`](crate::TableBuilder) and all readers.
 pub struct RecordTable {
     /// The snapshot that queries are answered from.
     current: ArcSwap<TableSnapshot>,

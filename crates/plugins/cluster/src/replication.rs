@@ -5,7 +5,7 @@
 //! ever sent to another member, so clock skew does not matter.
 //!
 //! **Replication.** Each other member's record set is stored with a
-//! [`SetVersion`](crate::wire::Stamp). It only moves forward, by a delta that starts at the stored
+//! [`SetVersion`](crate::wire::SetVersion). It only moves forward, by a delta that starts at the stored
 //! version or by a snapshot. Deltas that arrive early are buffered. A member that learns of a newer
 //! version, from a gap, an announcement or a digest, waits briefly and pulls the set, alternating
 //! between its owner and the member that reported it.

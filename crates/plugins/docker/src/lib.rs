@@ -1,7 +1,7 @@
 //! Turns the containers of a Docker Engine into changes to the record table.
 //!
 //! [`DockerTask`] follows the containers of one engine and sends a
-//! [`ChangeBatch`](portolan_table::Batch) whenever their names change. It subscribes to events
+//! [`ChangeBatch`](portolan_table::ChangeBatch) whenever their names change. It subscribes to events
 //! before it lists the containers, so that nothing is missed in between, and lists again every
 //! minute and after each reconnect. While the engine is unreachable, the last known records stay.
 //!

@@ -45,7 +45,7 @@ pub enum RouteAccess {
     /// Any client that can reach the endpoint.
     Anyone,
     /// Clients in an allowed network that use one of this server's host names: see
-    /// [`AccessPolicy`](super::Readers).
+    /// [`AccessPolicy`](super::AccessPolicy).
     AllowedNetworks,
     /// Programs on this host. Browser requests are refused, because a web page can send them
     /// without the user's intent.

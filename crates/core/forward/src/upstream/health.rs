@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A failed query makes an upstream suspect immediately, so that the next query tries the others
-//! first. With a fixed order, a probe has to fail as well, or [`FAILING`] queries in a row.
+//! first. With a fixed order, a probe has to fail as well, or [`FAILING_THRESHOLD`] queries in a row.
 //!
 //! The first probe follows a failure without delay. However many queries fail, the next probe
 //! waits: for the interval after a failed probe, and for [`Health::gap`] after a successful one, so
