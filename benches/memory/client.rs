@@ -91,7 +91,7 @@ pub(crate) fn datagrams_from(
     Ok(socket)
 }
 
-/// Receives the next response whose ID `evicted` accepts. Returns `None` at `deadline`.
+/// Receives the next response whose ID `is_wanted` accepts. Returns `None` at `deadline`.
 pub(crate) fn receive<'a>(
     socket: &UdpSocket,
     buffer: &'a mut [u8],

@@ -177,7 +177,7 @@ impl NamePoller {
         self.until(server, name, |_| true)
     }
 
-    /// Polls in a background thread until `evicted` accepts a response.
+    /// Polls in a background thread until `is_wanted` accepts a response.
     fn until(
         self,
         server: SocketAddr,

@@ -34,7 +34,7 @@ impl Exposition {
     /// # Errors
     ///
     /// Fails on anything that a strict parser would reject, such as duplicate series or missing
-    /// `HELP` or `TYPE_PLACEHOLDER` lines.
+    /// `HELP` or `TYPE` lines.
     pub(super) fn read(text: &str) -> anyhow::Result<Self> {
         ensure!(text.ends_with('\n'), "the last line does not end");
         let mut exposition = Self::default();

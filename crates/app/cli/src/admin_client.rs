@@ -32,12 +32,14 @@ pub(crate) enum AdminTarget {
     Port {
         /// The host and port.
         address: String,
-        /// Text to append to the error if the connection fails.
+        /// Advice on choosing the server's address, appended to the error message if the connection
+        /// fails.
         hint: String,
     },
 }
 
-/// The arguments that select the server of `health`, `members` and `flush`.
+/// The command-line arguments that select the running server for `portolan health`, `members` and
+/// `flush`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct HealthAddressArgs {
     /// `HOST:PORT` of the server's health endpoint [default: the `health` address in ./Corefile or

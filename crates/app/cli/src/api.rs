@@ -50,8 +50,8 @@ pub(crate) fn api_path(endpoint: &str, parameters: &[(&str, Option<&String>)]) -
     )
 }
 
-/// Prints `body` with `--json`, otherwise `lines` with the first one in bold. Control characters in
-/// the lines are escaped, because they may come from untrusted sources.
+/// Prints the raw JSON `body` if `--json` is given, otherwise `lines` with the first one in bold.
+/// Control characters in the lines are escaped, because they may come from untrusted sources.
 pub(crate) fn show(server: &ServerArgs, body: &str, lines: Vec<String>) {
     if server.json {
         return print(body);

@@ -6,7 +6,8 @@ use clap::CommandFactory as _;
 
 use crate::command::Cli;
 
-/// The flags whose `EXTERNAL_DNS_*` variables are read.
+/// The external-dns-docker flags whose equivalent `EXTERNAL_DNS_*` environment variables Portolan
+/// reads.
 const FLAGS_WITH_VARIABLE: [&str; 20] = [
     "rfc2136-host",
     "rfc2136-port",

@@ -54,7 +54,7 @@ pub(crate) fn build(
     Located::new(block, &raw.position)
 }
 
-/// Warns about keys that are valid but probably unintended.
+/// Warns about a server block key (zone and port) that is valid but probably unintended.
 fn warn_about(token: &Token, key: &ServerBlockKey, sink: &mut Diagnostics) {
     let zone = ZoneSpec::split(&token.text).map_or("", |parts| parts.zone);
     // `version.bind` queries use the zone `bind`. With a port, the word cannot be the directive.
@@ -98,7 +98,8 @@ fn warn_about(token: &Token, key: &ServerBlockKey, sink: &mut Diagnostics) {
     }
 }
 
-/// Enables the logs that the environment variables of Joyride 1 request.
+/// Enables the logging that is requested through the environment variables of Joyride 1, the DNS
+/// server that Portolan replaces.
 fn apply_environment(block: &mut ServerBlock, raw: &RawBlock, env: Env<'_>) {
     let is_enabled = |name: &str| env.value(name).is_some_and(|value| is_true(&value));
     if is_enabled("JOYRIDE_LOG_QUERIES") && block.log.is_empty() {

@@ -16,8 +16,8 @@ use crate::directive::reload::Reload;
 pub struct ValidatedConfig {
     /// The server blocks, in file order. Never empty.
     pub blocks: Vec<Located<ServerBlock>>,
-    /// The settings for reloading the file automatically. Process-wide, from whichever block has
-    /// the directive.
+    /// The settings for reloading the configuration file automatically, or `None` without a
+    /// `reload` directive. They apply to the whole process, whichever block has the directive.
     pub reload: Option<Located<Reload>>,
     /// The address and access rules of the console and the API. Process-wide, from the last block
     /// that has the directive.

@@ -143,8 +143,8 @@ fn is_equal(one: &ValidatedConfig, other: &ValidatedConfig) -> bool {
         && blocks(one) == blocks(other)
 }
 
-/// Normalizes blocks as the loader does: removes commas from lists and replaces obsolete directive
-/// names.
+/// Normalizes server blocks as the loader does: removes commas from lists and replaces obsolete
+/// directive names.
 fn normalize(mut blocks: Vec<RawBlock>) -> Vec<RawBlock> {
     // The warnings were already reported when the text was loaded.
     let mut sink = Diagnostics::default();

@@ -42,7 +42,7 @@ pub(crate) fn digest(raw: &[RawBlock], blocks: &[Located<ServerBlock>]) -> Strin
 struct ConfigHasher(Sha512);
 
 impl ConfigHasher {
-    /// Marks the beginning of a structure.
+    /// Hashes the marker byte `kind`, which delimits a structure such as a block or a line.
     fn mark(&mut self, kind: u8) {
         self.0.update([kind]);
     }

@@ -82,7 +82,7 @@ pub(crate) enum DirectiveRole {
     Setting,
     /// The directive sees incoming queries or outgoing responses.
     Around,
-    /// The directive may answer before any local name is looked up.
+    /// The directive may answer a query before the server looks it up in its own records.
     First,
     /// The directive answers from a table, a cache or upstreams. [`crate::reachability`] describes
     /// each of these.
@@ -100,9 +100,9 @@ pub(crate) struct DirectiveOccurrence<'b> {
     pub(crate) note: String,
 }
 
-/// Generates, from one list of directives, the fields of a server block, the list of forms, the
-/// call of each `setup`, and the block's description. An entry `..Group` stands for a group of the
-/// small directives, which `portolan_basic` lists.
+/// Generates, from one list of directives, the fields of a server block, the list of syntax
+/// descriptions, the call of each `setup`, and the block's description. An entry `..Group` stands
+/// for a group of the small directives, which `portolan_basic` lists.
 macro_rules! directives {
     ($(
         $(#[$doc:meta])* $module:ident: $value:ty => $role:ident,
@@ -113,13 +113,14 @@ macro_rules! directives {
         /// All its zones share the same directives.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct ServerBlock {
-            /// The keys, in file order. Never empty.
+            /// The server block's keys (the zones and ports before its opening brace), in file
+            /// order. Never empty.
             pub keys: Vec<Located<ServerBlockKey>>,
             $($(#[$doc])* pub $module: $value,)+
             /// The small directives, such as `acl` and `rewrite`.
             pub basic: BasicDirectives,
-            /// The zones that the block mentions but whose queries go to another block on all of
-            /// its listeners, each with the position of that block.
+            /// The zones that this server block mentions but never receives queries for, each with
+            /// the file position of the block that receives them instead.
             pub(crate) shadowed: BTreeMap<Name, Located<()>>,
         }
 
@@ -198,7 +199,8 @@ directives! {
     file: Vec<Located<ZoneFile>> => Fixed,
     /// Directories of zone files.
     auto: Vec<Located<ZoneDirectory>> => Fixed,
-    /// Zones synthesized from the local names.
+    /// The `zone` directives, which build authoritative zones from the names of containers, hosts
+    /// files and other sources.
     zone: Vec<Located<SynthesizedZone>> => Fixed,
     /// Zones transferred from other servers.
     secondary: Vec<Located<SecondaryZones>> => Fixed,
@@ -221,13 +223,15 @@ directives! {
     debug: Option<Located<()>> => Setting,
     /// The health endpoint.
     health: Option<Located<HealthSettings>> => Setting,
-    /// `loop`: accepted; forwarding loops are detected anyway.
+    /// Set if the `loop` directive is present. It has no effect, because forwarding loops are
+    /// always detected.
     loop_detection: Option<Located<()>> => Setting,
-    /// `metadata`: accepted; the metadata is always available anyway.
+    /// Set if the `metadata` directive is present. It has no effect, because query metadata is
+    /// always available.
     metadata: Option<Located<()>> => Setting,
     /// The publishers that write names to external DNS servers.
     publish: Vec<Located<Publish>> => Setting,
-    /// The UDP sockets of each address.
+    /// The `multisocket` settings for the UDP sockets opened on each listen address.
     multisocket: Option<Located<SocketOptions>> => Setting,
     /// The readiness endpoint.
     ready: Option<Located<Ready>> => Setting,
@@ -257,7 +261,7 @@ pub(crate) fn form_of(name: &str) -> Option<&'static DirectiveForm> {
 }
 
 impl ServerBlock {
-    /// Iterates over the zones of all keys.
+    /// Iterates over the zones that the server block is declared for.
     pub fn zones(&self) -> impl Iterator<Item = &Name> {
         self.keys.iter().flat_map(|key| &key.value.zones)
     }
@@ -275,7 +279,8 @@ impl ServerBlock {
             .filter(|zone| !zone.is_root())
     }
 
-    /// Returns whether any `k8s_gateway` directive provides names only to publishers.
+    /// Returns whether any `k8s_gateway` directive supplies names only to `publish`, without
+    /// answering queries for them.
     pub fn has_publish_only(&self) -> bool {
         self.k8s_gateway.iter().any(|it| it.publish_only)
     }

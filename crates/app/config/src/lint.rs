@@ -26,7 +26,7 @@ enum ListKind {
     Addresses,
     /// File paths, which may contain commas, and the arguments that follow them.
     Files,
-    /// Anything else.
+    /// Any other arguments, with no particular syntax.
     Words,
 }
 
@@ -99,7 +99,8 @@ fn lint_list(words: &mut Vec<Token>, kind: ListKind, warns: bool, sink: &mut Dia
     }
 }
 
-/// Splits a TOML value into zones, because an environment variable may expand to several.
+/// Splits a TOML value into zone names, because an environment variable in it may expand to several
+/// zones.
 pub(crate) fn split_zones(word: Token) -> Vec<Token> {
     let is_separator = |c: char| c == ',' || c.is_whitespace();
     split_token(word, is_separator, false, &mut Diagnostics::default())

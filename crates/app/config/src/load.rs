@@ -27,8 +27,8 @@ use crate::{lint, misplaced, overlap, proxy, reachability, toml};
 /// The inputs for loading a configuration, other than its text.
 #[derive(Clone, Copy)]
 pub struct LoadOptions<'a> {
-    /// The port for keys that do not specify one (`-dns.port`), or `None` for 53. If set, the
-    /// built-in configuration also uses it instead of 54.
+    /// The port for server blocks that do not specify one (`-dns.port`), or `None` for 53. If set,
+    /// the built-in configuration also uses it instead of its own port 54.
     pub default_port: Option<u16>,
     /// The environment variables.
     pub env: Env<'a>,
@@ -258,7 +258,7 @@ fn warn_if_overridden<T: PartialEq>(
 
 const BUILTIN_NAME: &str = "built-in Corefile";
 
-/// The key of the built-in configuration that follows `-dns.port`.
+/// The server block key in the built-in Corefile whose port `-dns.port` overrides.
 const BUILTIN_KEY: &str = ".:54";
 
 /// The port of the version endpoint.

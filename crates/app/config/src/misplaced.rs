@@ -18,8 +18,8 @@ pub(crate) enum ConfigFormat {
     Toml,
 }
 
-/// Replaces `errors` with their root cause if the text is in the wrong format, and otherwise
-/// returns them unchanged.
+/// Replaces `errors` with one that names the root cause if the text is in the wrong format, such as
+/// TOML loaded as a Corefile. Otherwise returns them unchanged.
 pub(crate) fn explain(
     file: &str,
     text: &str,

@@ -11,7 +11,8 @@ use portolan_server::bind::BindTarget;
 
 use crate::directive::ServerBlock;
 
-/// The key position and block that serve a zone, by bind address (`None` for all addresses).
+/// The server blocks that serve one zone, each with the file position of its key, by bind address
+/// (`None` for all addresses).
 type ZoneListeners<'a> = BTreeMap<Option<BindTarget>, (&'a SourcePosition, &'a ServerBlock)>;
 
 /// Reports all conflicts between server blocks.
@@ -127,7 +128,8 @@ fn listener(key: &ServerBlockKey, zone: &Name, target: Option<&BindTarget>) -> S
     }
 }
 
-/// Reports ports that are used by incompatible schemes, and returns them.
+/// Reports ports that are used by incompatible transport schemes, such as `dns://` and `tls://`,
+/// and returns those ports.
 fn check_schemes(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) -> BTreeSet<u16> {
     let mut mixed = BTreeSet::new();
     let mut schemes: BTreeMap<(u16, Scheme), &Located<ServerBlockKey>> = BTreeMap::new();

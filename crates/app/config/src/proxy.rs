@@ -43,7 +43,7 @@ fn translate_properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
 
 /// The `forward` equivalent of a `proxy` property.
 enum PropertyReplacement {
-    /// Left as it is, for `forward` to accept or reject.
+    /// The `proxy` property is left as it is, for `forward` to accept or reject.
     Unchanged,
     /// Replaced by this property name and optional argument.
     Replaced(&'static str, Option<&'static str>),

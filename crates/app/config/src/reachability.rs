@@ -23,7 +23,8 @@ use self::reach::ReachabilityModel;
 pub(crate) use self::shadow::find_shadowed;
 use crate::directive::{DirectiveOccurrence, DirectiveRole, ServerBlock};
 
-/// A description of one stage of a server block, including whether queries can reach it.
+/// A description of one stage (a directive that answers a query or passes it on), including whether
+/// queries can reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StageInfo {
     /// The name of the directive.
@@ -32,9 +33,11 @@ pub struct StageInfo {
     pub position: SourcePosition,
     /// A description of what the stage does, or of why it is unreachable.
     pub note: String,
-    /// Whether any query can reach it. The target of a local alias is not counted as a query.
+    /// Whether any client query can reach this directive. Lookups of the target of a local CNAME do
+    /// not count.
     pub reached: bool,
-    /// A hint for fixing the configuration, if ordinary queries miss the stage unintentionally.
+    /// A hint for fixing the configuration, if ordinary queries unintentionally never reach this
+    /// directive.
     pub remedy: Option<String>,
 }
 
@@ -58,7 +61,8 @@ impl ServerBlock {
         names.filter(|name| !is_off(*name)).collect()
     }
 
-    /// Returns the block's stages in the order in which they run.
+    /// Describes the server block's stages (the directives that answer queries), in the order in
+    /// which they run.
     pub fn stages(&self) -> Vec<StageInfo> {
         let root = Name::root();
         let route = ReachabilityModel::new(self, slice::from_ref(&root));
@@ -75,15 +79,16 @@ impl ServerBlock {
         stages
     }
 
-    /// Returns the name and position of each directive that is not a stage, such as `bind`, `rrl`
-    /// or `publish`.
+    /// Returns the name and file position of each directive that is not a stage of query
+    /// processing, such as `bind`, `rrl` or `publish`.
     pub fn settings(&self) -> Vec<(&'static str, &SourcePosition)> {
         let found = self.occurrences().into_iter();
         let settings = found.filter(|found| found.role == DirectiveRole::Setting);
         settings.map(|found| (found.name, found.position)).collect()
     }
 
-    /// Appends the local, cache and `forward` stages.
+    /// Appends to `stages` the descriptions of the directives that answer from local data, then of
+    /// `cache` and `forward`.
     fn push_fixed(&self, route: &ReachabilityModel<'_>, stages: &mut Vec<StageInfo>) {
         stages.extend(route.locals.iter().map(|local| route.check_local(local)));
         if let Some(traefik) = &self.traefik_externals
@@ -120,7 +125,8 @@ impl ServerBlock {
         }
     }
 
-    /// Returns every zone that the block's keys or stages mention.
+    /// Returns every zone named in the server block's keys or in the directives that answer its
+    /// queries.
     fn mentioned_zones(&self) -> impl Iterator<Item = &Name> {
         let hosts = self.hosts.iter().flat_map(|hosts| {
             hosts

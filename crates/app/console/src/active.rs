@@ -33,7 +33,7 @@ pub struct ActiveConfig {
 pub struct ConfigLayout {
     /// The server blocks, in configuration order.
     pub blocks: Vec<ActiveBlock>,
-    /// The sources of names.
+    /// The sources that supply records, such as Docker engines and hosts files.
     pub sources: Vec<SourceInfo>,
     /// The time at which the configuration was loaded.
     pub(crate) loaded: Option<SystemTime>,
@@ -42,7 +42,8 @@ pub struct ConfigLayout {
 }
 
 impl ActiveConfig {
-    /// Records a newly applied configuration, and updates the problems for its unreachable parts.
+    /// Records a newly applied configuration, and raises or clears the problem reports about its
+    /// parts that no query can reach.
     pub fn replace(&self, blocks: Vec<ActiveBlock>, sources: Vec<SourceInfo>) {
         let address = blocks.iter().find_map(|block| block.address.clone());
         let name = portolan_server::host_name();
@@ -79,7 +80,8 @@ impl ConfigLayout {
         self.blocks.iter().find(is_match)
     }
 
-    /// Returns the inspector of the source that owns a layer, or `None` if the layer is unknown.
+    /// Returns the handle for inspecting the record source that owns a record table layer, or
+    /// `None` if the layer is unknown.
     pub(crate) fn inspector(&self, layer: LayerId) -> Option<&SourceInspector> {
         self.source(layer).map(|source| &source.inspector)
     }
@@ -88,7 +90,8 @@ impl ConfigLayout {
         self.sources.iter().find(|source| source.owns_layer(layer))
     }
 
-    /// Returns the directive that a layer belongs to, or an empty string if it is unknown.
+    /// Returns the name of the directive that owns a record table layer, or an empty string if the
+    /// layer is unknown.
     pub(crate) fn plugin(&self, layer: LayerId) -> &'static str {
         self.source(layer).map_or("", |source| source.plugin)
     }
@@ -120,7 +123,8 @@ impl ConfigLayout {
         self.engines().next().is_some()
     }
 
-    /// Returns the label that gives a container a name, or `None` without a Docker engine.
+    /// Returns the key of the Docker label that gives a container a DNS name, or `None` if no
+    /// Docker engine is configured.
     pub(crate) fn label(&self) -> Option<String> {
         self.engines().next()?.explainer.label().map(str::to_owned)
     }
@@ -131,7 +135,8 @@ impl ConfigLayout {
         sources.flat_map(|source| engines(&source.inspector))
     }
 
-    /// Returns the time at which a Docker engine of `block` became unreachable, if one is.
+    /// Returns the time at which a Docker engine of `block` became unreachable, or `None` if all
+    /// are reachable.
     pub(crate) fn docker_unreachable_since(&self, block: &ActiveBlock) -> Option<SystemTime> {
         let sources = self.sources.iter().filter(|it| block.has_layer(it.layer));
         let mut engines = sources.flat_map(|source| engines(&source.inspector));

@@ -16,19 +16,21 @@ pub struct Explanation {
     pub records: Vec<String>,
     /// Whether the answer depends on upstreams that have not been queried.
     pub pending: bool,
-    /// The stable identifier of the cause.
+    /// The stable, machine-readable identifier of the main reason for the answer, such as
+    /// `stopped`.
     pub cause: String,
-    /// The first sentence.
+    /// The one-sentence headline of the explanation.
     pub title: String,
-    /// The sentences that follow.
+    /// The detailed explanation that is shown after the headline in `title`.
     pub text: String,
     /// The suggested fix, if any.
     pub remedy: Option<String>,
     /// Secondary causes and similar names.
     pub near: Vec<SecondaryCause>,
-    /// The result of each directive.
+    /// The effect that each directive of the server block had on the query, in execution order.
     pub steps: Vec<ExplanationStep>,
-    /// The state of the name at each publisher.
+    /// The publishing state of the queried name for each `publish` directive, which writes names to
+    /// an external DNS server.
     #[serde(default)]
     pub publications: Vec<PublicationItem>,
     /// The current problems that can affect the answer.
@@ -66,9 +68,10 @@ pub struct SecondaryCause {
 pub struct ExplanationStep {
     /// The name of the directive.
     pub step: String,
-    /// `answers`, `passes`, `decides`, `skipped` or `not_reached`.
+    /// The effect of the directive on the query: `answers`, `passes`, `decides`, `skipped` or
+    /// `not_reached`.
     pub result: String,
-    /// The description of the result.
+    /// A human-readable description of what the directive did with the query.
     pub text: String,
     /// The file and line of the directive.
     pub written: Option<String>,
@@ -90,7 +93,7 @@ pub struct RecordItem {
     pub ttl: u32,
     /// The directive that provides the record.
     pub stage: String,
-    /// `served` or `hidden`.
+    /// Whether queries are answered with the record: `served` if so, otherwise `hidden`.
     pub state: String,
     /// The identifier of the reason why the record is hidden, if it is.
     pub reason: Option<String>,
@@ -101,7 +104,8 @@ pub struct RecordItem {
 /// The source of a record, such as a container, a line of a file or a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordOwner {
-    /// `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone` or `config`.
+    /// The kind of source: `container`, `service`, `hosts`, `traefik`, `pool`, `kubernetes`, `zone`
+    /// or `config`.
     pub kind: String,
     /// Name of the container, the service, the pool, the object or the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -134,7 +138,7 @@ pub struct NameChangeItem {
     pub id: u64,
     /// The time of the change, in UTC.
     pub time: String,
-    /// `came` or `went`.
+    /// The kind of change: `came` if the name was added, `went` if it was removed.
     pub change: String,
     /// The name that was added or removed.
     pub name: String,
@@ -151,7 +155,7 @@ pub struct UpstreamItem {
     pub via: String,
     /// The file and line of the first `forward` directive that uses the upstream.
     pub written: Option<String>,
-    /// `good`, `suspect`, `failing` or `down`.
+    /// The upstream's health: `good`, `suspect`, `failing` or `down`.
     pub state: String,
     /// The round-trip time in milliseconds; `None` if the upstream has not been queried.
     pub round_trip_ms: Option<f64>,
@@ -166,11 +170,12 @@ pub struct UpstreamItem {
 /// A source of names, such as a Docker engine, a file or the configuration, as listed in the API.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SourceItem {
-    /// `docker`, `hosts`, `traefik`, `kubernetes`, `config` or `zone`.
+    /// The kind of source: `docker`, `hosts`, `traefik`, `kubernetes`, `config` or `zone`.
     pub kind: String,
     /// URL of the engine, path of the file, or name of the zone.
     pub name: String,
-    /// `connected` or `away` for an engine, `read` for a file, `read` or `away` for a zone.
+    /// The source's state: `connected` or `away` (unreachable) for a Docker engine, `read` for a
+    /// file, and `read` or `away` (unavailable) for a zone.
     pub state: String,
     /// The number of names that the source provides.
     pub names: usize,

@@ -70,19 +70,19 @@ pub struct Console(Arc<ConsoleHandles>);
 pub struct ConsoleHandles {
     /// The DNS server, which traces queries and holds the record table.
     pub server: Arc<Server>,
-    /// The table builder, which knows the source of each record.
+    /// The handle to the task that writes the record table, which knows the source of each record.
     pub builder: BuilderHandle,
     /// The active configuration.
     pub active_config: ActiveConfig,
     /// The running clusters.
     pub clusters: ActiveClusters,
-    /// The running publishers.
+    /// The running publishers, which write names to external DNS servers.
     pub publishers: Publishers,
     /// The response caches, for flush requests.
     pub caches: ActiveCaches,
-    /// The running pools.
+    /// The running `pool` directives, whose answers follow health checks.
     pub pools: PoolRegistry,
-    /// The monitor of the public address.
+    /// The monitor that discovers this host's public IP address.
     pub wan: WanMonitor,
     /// The readiness of the process.
     pub readiness: Readiness,

@@ -39,7 +39,8 @@ pub(crate) const UNHEALTHY_ICON: &str = "<svg xmlns=\"http://www.w3.org/2000/svg
 pub(crate) struct HomePageData {
     /// The samples for the query chart, oldest first.
     pub(crate) samples: Vec<ChartSample>,
-    /// The label that gives a container a name; `None` without a Docker engine.
+    /// The key of the Docker label that gives a container a DNS name; `None` without a Docker
+    /// engine.
     pub(crate) label: Option<String>,
     /// The chart markers for added and removed names, newest first.
     pub(crate) markers: Vec<ChartMarker>,
@@ -47,7 +48,8 @@ pub(crate) struct HomePageData {
     pub(crate) changes: Vec<ChangeLine>,
     /// Each source of names, with its number of names or its error.
     pub(crate) sources: Vec<(String, String)>,
-    /// The sum of the names of all sources, in which a name can count more than once.
+    /// The total of the name counts of all sources. A name that several sources provide counts once
+    /// for each.
     pub(crate) names_by_source: usize,
     /// Whether the sources include zones, whose names are not counted.
     pub(crate) has_zones: bool,
@@ -76,7 +78,7 @@ struct HomePage<'a> {
     changes: &'a [ChangeLine],
     /// Each source of names, with its number of names or its error.
     sources: &'a [(String, String)],
-    /// The sentences below the list of sources.
+    /// The text below the list of sources, which explains the total number of names.
     total: String,
     upstreams: &'a [UpstreamLine],
     publishing: &'a [PublisherZoneStatus],
@@ -91,13 +93,14 @@ struct ExplainPage<'a> {
     headline: Headline,
     /// The name that prefills the query field.
     question: &'a str,
-    /// The result of each directive.
+    /// The effect of each directive on the query, in execution order.
     steps: Vec<StepLine>,
-    /// The state of the name at each publisher.
+    /// The publishing state of the queried name for each `publish` directive.
     publications: &'a [PublicationItem],
     /// The lines of the answer that the client gets.
     answer: Vec<String>,
-    /// The link that queries the upstreams; empty if that is not needed.
+    /// The URL that repeats the explanation with a real query to the upstreams; empty if that is
+    /// not needed.
     resolve: String,
     /// Related links, each with its target and text.
     links: Vec<(String, String)>,

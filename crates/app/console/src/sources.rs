@@ -20,7 +20,7 @@ use crate::text::format_timestamp;
 type SourceKey = (&'static str, Arc<str>);
 
 impl Console {
-    /// Returns the requested page of sources.
+    /// Returns the requested page of the API's list of record sources.
     pub(crate) async fn sources(
         &self,
         query: &str,
@@ -123,5 +123,6 @@ const DOCKER: &str = "docker";
 /// The metric that counts the ignored lines of each hosts file.
 pub(crate) const BAD_LINES: &str = "portolan_hosts_bad_lines";
 
-/// The file label that `BAD_LINES` uses for entries written in the configuration.
+/// The value of the file label in the `BAD_LINES` metric for hosts entries that are written in the
+/// configuration itself.
 const INLINE: &str = "inline";

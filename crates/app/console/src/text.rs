@@ -103,7 +103,7 @@ impl RecordItem {
 }
 
 impl RecordOwner {
-    /// Describes the owner, including its host, for use in a sentence.
+    /// Describes the record's source, including its host, for use in a sentence.
     pub fn phrase(&self) -> String {
         let file = self.file.as_deref().unwrap_or_default();
         match (&*self.kind, self.line, &self.router) {
@@ -127,7 +127,7 @@ impl RecordOwner {
         }
     }
 
-    /// Describes the owner without the host of a container or service.
+    /// Describes the record's source, leaving out the host of a container or service.
     pub(crate) fn short(&self) -> String {
         match &self.name {
             Some(name) if self.kind == "container" => format!("container {name}"),
@@ -136,7 +136,7 @@ impl RecordOwner {
         }
     }
 
-    /// Returns the owner's host name, or "this host".
+    /// Returns the name of the host that the record's source is on, or "this host".
     pub(crate) fn host_phrase(&self) -> &str {
         if self.here { "this host" } else { &self.host }
     }

@@ -11,7 +11,7 @@ use portolan_telemetry::readiness::Readiness;
 use crate::console;
 use crate::services::SharedServices;
 
-/// Returns all routes.
+/// Returns all routes of the admin HTTP server.
 pub(crate) fn routes(
     services: &SharedServices,
     metrics: &MetricsRegistry,

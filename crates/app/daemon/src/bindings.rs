@@ -34,7 +34,7 @@ pub(crate) struct BindWatcher {
 }
 
 impl BindWatcher {
-    /// Creates a tracker without a configuration.
+    /// Creates a watcher that has no `bind` directives to follow yet.
     pub(crate) fn new() -> Self {
         Self {
             config: None,
@@ -43,7 +43,8 @@ impl BindWatcher {
         }
     }
 
-    /// Starts watching for a configuration that has just been applied.
+    /// Starts watching the host's addresses for the `bind` directives of `config`, which has just
+    /// been applied.
     pub(crate) fn follow(&mut self, config: &ValidatedConfig) {
         let has_bind = config.blocks.iter().any(|block| !block.bind.is_empty());
         self.config = has_bind.then(|| Arc::new(config.clone()));
@@ -54,8 +55,9 @@ impl BindWatcher {
         }
     }
 
-    /// Keeps the problems up to date until an interface has an address without a listener. Then
-    /// returns the configuration, which has to be applied again. Cancel safe.
+    /// Keeps the problem reports about missing `bind` addresses up to date until a bound interface
+    /// has an address without a listener. Then returns the configuration, which has to be applied
+    /// again. Cancel safe.
     pub(crate) async fn wait_for_new_address(&mut self, server: &Server) -> Arc<ValidatedConfig> {
         let Some(config) = self.config.clone() else {
             return std::future::pending().await;
@@ -74,7 +76,8 @@ impl BindWatcher {
         }
     }
 
-    /// Reports that the configuration could not be applied again.
+    /// Reports that reapplying the configuration to listen on an interface's new address has
+    /// failed.
     pub(crate) fn failed(&mut self, error: &anyhow::Error) {
         self.due = Instant::now() + RETRY_DELAY;
         self.reporter.raise(problems::bind_failed(error));
@@ -99,7 +102,7 @@ impl BindWatcher {
     }
 }
 
-/// Returns the warnings of `portolan check` for the addresses of a block that the host lacks.
+/// Returns the `portolan check` warnings about `bind` addresses that this host does not have.
 pub(crate) fn warnings(bind: &[Located<Bind>]) -> Vec<String> {
     let interfaces = bind::interfaces().unwrap_or_default();
     let problems = inspect(bind, &interfaces).into_iter();

@@ -35,8 +35,8 @@ const PLUGIN: &str = "docker-cluster";
 /// The time that startup waits for the records of other members.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Adds the block's cluster member to `next`, reusing one from `before` or starting a new one. Does
-/// nothing if the block has no clustering.
+/// Adds the server block's cluster member to `next`, reusing one from the previous configuration
+/// (`before`) or starting a new one. Does nothing if the block has no clustering.
 pub(crate) async fn add_member(
     block: &ServerBlock,
     before: &[RunningMember],
@@ -186,7 +186,8 @@ pub(crate) fn hand_over(before: Vec<RunningMember>, next: &[RunningMember], task
     }
 }
 
-/// Stops the members that were started only for `next`.
+/// Stops the cluster members in `next` that are not in `before`, when the new configuration will
+/// not be activated.
 pub(crate) async fn discard(next: Vec<RunningMember>, before: &[RunningMember]) {
     for running in next {
         if !running.is_among(before) {

@@ -25,18 +25,20 @@ use crate::{clusters, pools, wan};
 
 /// The running state of one configuration.
 pub(crate) struct Generation {
-    /// The sources, cluster members and caches that the next generation may reuse.
+    /// The record sources, cluster members and caches that may be reused after the next reload.
     retained: RetainedState,
-    /// Cancels the tasks that belong only to this generation.
+    /// Cancels the tasks that belong only to this configuration and do not survive a reload.
     stop: CancellationToken,
     /// The time to keep serving after the shutdown signal.
     pub(crate) lameduck: Duration,
-    /// The error reporters, whose open `consolidate` windows are flushed when the generation ends.
+    /// The reporters of the `errors` directives. The error counts that they have not logged yet are
+    /// flushed when this configuration stops.
     reporters: Vec<Arc<ErrorReporter>>,
 }
 
 impl Generation {
-    /// Creates the empty generation that precedes the first configuration.
+    /// Creates the empty running state that the server has before its first configuration is
+    /// applied.
     pub(crate) fn empty() -> Self {
         Self {
             retained: RetainedState::default(),
@@ -46,8 +48,8 @@ impl Generation {
         }
     }
 
-    /// Builds the generation for `config` and starts its new sources, without changing what is
-    /// served. Waits up to `load_timeout` for the new sources to load.
+    /// Builds the running state for `config` and starts its new record sources, without changing
+    /// what is served. Waits up to `load_timeout` for the new sources to load.
     ///
     /// # Errors
     ///
@@ -83,8 +85,8 @@ impl Generation {
         }
     }
 
-    /// Makes `next` the current generation and stops everything that it does not reuse. Call this
-    /// once its listeners are served.
+    /// Makes `next` the running configuration and stops everything that it does not reuse. Call
+    /// this once its listeners are serving.
     pub(crate) fn hand_over(&mut self, next: PendingGeneration, services: &SharedServices) {
         let PendingGeneration {
             retained,
@@ -167,7 +169,8 @@ impl Generation {
         clusters::gate_readiness(next, before, &services.sources.readiness, &services.stop);
     }
 
-    /// Stops everything that was started for a generation that will not be activated.
+    /// Stops everything that was started for the prepared configuration `next`, which will not be
+    /// activated.
     pub(crate) async fn discard(&self, next: PendingGeneration, services: &SharedServices) {
         next.stop.cancel();
         for source in next.retained.sources.into_vec() {
@@ -188,7 +191,8 @@ impl Generation {
         clusters::wait_for_failure(&self.retained.clusters).await;
     }
 
-    /// Logs the errors counted in open `consolidate` windows.
+    /// Logs the error counts that the `consolidate` rules of `errors` have collected but not
+    /// reported yet.
     pub(crate) fn flush_errors(&self) {
         for reporter in &self.reporters {
             reporter.flush();

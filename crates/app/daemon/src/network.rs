@@ -28,9 +28,11 @@ pub(crate) struct NetworkMonitor {
     neighbors: NeighborNetworks,
     /// All networks that this host is attached to.
     networks: HostNetworks,
-    /// The addresses that this host has lost, except those in `bound`.
+    /// The IP addresses that this host used to have but no longer has, except those that `bind`
+    /// directives name.
     lost: watch::Receiver<BTreeSet<IpAddr>>,
-    /// The addresses that `bind` names. They may move between hosts, as with keepalived.
+    /// The IP addresses listed in `bind` directives. They may move between hosts, as with
+    /// keepalived.
     bound: watch::Sender<BTreeSet<IpAddr>>,
 }
 
@@ -79,7 +81,8 @@ impl NetworkMonitor {
         self.addresses.clone()
     }
 
-    /// Returns the addresses that this host has had and lost, except those that `bind` names.
+    /// Returns a receiver of the IP addresses that this host used to have but no longer has, except
+    /// those listed in `bind` directives.
     pub(crate) fn lost(&self) -> watch::Receiver<BTreeSet<IpAddr>> {
         self.lost.clone()
     }

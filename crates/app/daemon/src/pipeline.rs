@@ -24,9 +24,10 @@ pub(crate) use self::tsig::keys;
 pub(crate) struct BlockPipeline {
     /// The condition that selects the queries for this block.
     pub(crate) view: ViewConditions,
-    /// The filters, and the stages that run before the local names and after the upstreams.
+    /// The query and response filters, and the directives that may answer before local names are
+    /// looked up or after forwarding.
     pub(crate) handlers: Handlers,
-    /// The zone stages, which run after `hosts`.
+    /// The handlers that answer from authoritative zones, which run after `hosts`.
     pub(crate) zones: Vec<Arc<dyn Stage>>,
     /// The block's zones, for the console.
     pub(crate) active_zones: ActiveZones,
@@ -46,9 +47,11 @@ pub(crate) struct ZoneContext<'a> {
     pub(crate) zones: &'a ZoneServices,
     /// The TSIG keys of all blocks.
     pub(crate) keys: Arc<TsigKeyring>,
-    /// The pools of the block, with the addresses of their host names.
+    /// The server block's `pool` directives, with the resolved addresses of their target host
+    /// names.
     pub(crate) pools: Vec<SharedPool>,
-    /// Cancelled when the configuration starts serving.
+    /// A signal that is cancelled when the configuration starts serving queries, which wakes the
+    /// tasks that wait for that moment.
     pub(crate) activated: &'a CancellationToken,
 }
 
@@ -111,7 +114,7 @@ impl BlockPipeline {
     }
 }
 
-/// Borrows the directives that determine a block's zones.
+/// Returns references to the directives that define a server block's authoritative zones.
 fn zone_directives(block: &ServerBlock) -> ZoneDirectives<'_> {
     ZoneDirectives {
         file: &block.file,

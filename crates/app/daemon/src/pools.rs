@@ -6,8 +6,8 @@ use tokio_util::sync::CancellationToken;
 use crate::clusters::RunningMember;
 use crate::source::{RunningSource, SourceServices};
 
-/// Serves the pools among `sources`. They exchange health votes in the first of `clusters` until
-/// `stop` is cancelled.
+/// Activates the health-checked address pools among `sources`. Until `stop` is cancelled, they
+/// share their health check results with the other members of the first of `clusters`.
 pub(crate) fn hand_over(
     sources: &[RunningSource],
     clusters: &[RunningMember],

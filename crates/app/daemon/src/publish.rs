@@ -6,7 +6,8 @@ use portolan_target::AddressTarget;
 
 use crate::source::RunningSource;
 
-/// Plans the publishers of a server block with the given sources.
+/// Prepares the publishers for a server block's `publish` directives, which write the names from
+/// `sources` to external DNS servers.
 pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningSource]) -> Vec<PlannedPublisher> {
     if block.publish.is_empty() {
         return Vec::new();
@@ -34,8 +35,8 @@ pub(crate) fn plan(block: &ServerBlock, sources: &[&RunningSource]) -> Vec<Plann
     publishers.collect()
 }
 
-/// Creates the collector for a block with these sources. Returns `None` if none of them
-/// provides input for publishers.
+/// Creates the collector that merges the records of a server block's `sources` for publishing to
+/// external DNS servers. Returns `None` if no source provides such records.
 pub(crate) fn collector(
     block: &ServerBlock,
     sources: &[&RunningSource],
@@ -68,8 +69,8 @@ pub(crate) fn collector(
     })
 }
 
-/// Returns the source that holds the block's desired state: the one shared with a cluster,
-/// otherwise the first that has one.
+/// Returns the source that holds the records that the server block wants published: the one shared
+/// with a cluster, otherwise the first that has such records.
 pub(crate) fn primary_source<'a>(sources: &[&'a RunningSource]) -> Option<&'a RunningSource> {
     sources
         .iter()

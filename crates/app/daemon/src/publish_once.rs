@@ -22,22 +22,25 @@ use crate::source::RunningSource;
 /// The time that the engines may take to list their containers.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The extra time allowed for a source that has failed to retry.
+/// The extra time to wait for a record source or the public IP address lookup, so that it can retry
+/// after a failure.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The time allowed for flushing the log at exit.
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The settings of a single run of the publishers.
+/// The options for publishing names to external DNS servers once and then exiting.
 #[derive(Debug)]
 pub struct PublishOnce<'a> {
     /// Whether to delete all records that the configuration owns instead of publishing.
     pub withdraw: bool,
     /// Whether to log the changes without making them.
     pub dry_run: bool,
-    /// The names whose existing records are taken over, as the user wrote them.
+    /// The names whose existing records on the external DNS server are to be taken over, as the
+    /// user wrote them.
     pub take_over: &'a [String],
-    /// The only publisher that takes records over, or `None` for all of them.
+    /// The name of the only publisher that may take ownership of existing records, or `None` for
+    /// all publishers.
     pub publisher: Option<&'a str>,
 }
 
@@ -61,7 +64,7 @@ pub fn publish_once(options: &ServerOptions, args: &PublishOnce<'_>) -> anyhow::
     result
 }
 
-/// Runs one cycle of each publisher, and returns the worst result.
+/// Synchronizes each publisher with its external DNS server once, and returns the worst result.
 async fn run_cycles(
     config: &ValidatedConfig,
     args: &PublishOnce<'_>,
@@ -138,7 +141,8 @@ fn wanted_among(
         .collect()
 }
 
-/// Starts the sources of a block, and returns their desired records once all of them have loaded.
+/// Starts the record sources of a server block, and returns the records that they want published
+/// once all of them have loaded.
 async fn load_desired_state(
     block: &ServerBlock,
     services: &mut SharedServices,

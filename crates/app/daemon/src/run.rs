@@ -38,8 +38,8 @@ use crate::process::{banner, debug, hook_panics, metrics, runtime, stacktrace, s
 use crate::services::{SharedServices, cores};
 use crate::signals::{SignalListener, SignalRequest};
 
-/// The time that sources may delay the first answer. Names that load later are served once they
-/// arrive.
+/// The maximum time that startup waits for record sources to load before answering queries. Names
+/// that load later are served once they arrive.
 const START_LOAD_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The time allowed for queries in flight after the shutdown signal.
@@ -59,9 +59,9 @@ struct Supervisor {
     origin: ConfigOrigin,
     /// The port for server blocks that do not specify one.
     port: Option<u16>,
-    /// The services that all generations share.
+    /// The process-wide services that outlive reloads.
     services: SharedServices,
-    /// The active generation.
+    /// Everything that runs for the active configuration. A reload replaces it.
     generation: Generation,
     /// The digests of the active configuration and of the last one that failed.
     digests: ConfigDigests,
@@ -70,7 +70,7 @@ struct Supervisor {
     /// Detects whether a program is writing the configuration file. Set once `reload` polls the
     /// file.
     writers: Option<portolan_files::WriteWatch>,
-    /// The `bind` directives of the active configuration.
+    /// Watches the host's addresses for the `bind` directives of the active configuration.
     bindings: BindWatcher,
     admin: AdminServer,
     listener_log: ListenerLog,
@@ -84,11 +84,13 @@ struct Supervisor {
     problems: ProblemReporter,
     /// Whether the configuration came from a regular file, which can be read again.
     was_file: bool,
-    /// The pid file, until it has been written.
+    /// The path of the pid file that is still to be written; `None` once written or if none is
+    /// requested.
     pending_pid_file: Option<PathBuf>,
-    /// The port after which the command socket is named, until the socket is open.
+    /// The DNS port that names the Unix socket for commands such as `portolan status`; `None` once
+    /// the socket is open.
     pending_command_socket: Option<u16>,
-    /// The number of dropped log lines at the last inspection.
+    /// The number of log lines that had been dropped at the last periodic check.
     dropped_lines: u64,
     /// The time limit for a graceful shutdown, if any.
     shutdown_timeout: Option<Duration>,
@@ -230,7 +232,8 @@ impl Supervisor {
         }
     }
 
-    /// Builds and serves a configuration, without regard to the file that it came from.
+    /// Builds `config` and starts serving it, without updating the state that tracks the
+    /// configuration file.
     async fn install(
         &mut self,
         config: &ValidatedConfig,
@@ -325,7 +328,7 @@ impl Supervisor {
         }
     }
 
-    /// Switches to an ordinary user that keeps access to the engines' sockets.
+    /// Switches from root to an ordinary user that keeps access to the Docker engines' sockets.
     async fn drop_privileges(
         &mut self,
         privilege_drop: &PrivilegeDrop,

@@ -29,9 +29,9 @@ use crate::network::NetworkMonitor;
 use crate::source::{LayerAllocator, SourceDirectives, SourceServices};
 use crate::version::BUILD_TIME;
 
-/// The process-wide services that outlive reloads and are shared by all generations.
+/// The process-wide services that outlive reloads and are shared by successive configurations.
 pub(crate) struct SharedServices {
-    /// The services that name sources need.
+    /// The services that record sources, such as Docker engines and hosts files, need.
     pub(crate) sources: SourceServices,
     /// The registry of directives that provide name sources.
     pub(crate) directives: SourceDirectives,
@@ -42,7 +42,7 @@ pub(crate) struct SharedServices {
     pub(crate) certificates: Arc<CertificateWatcher>,
     /// The open `dnstap` outputs.
     pub(crate) dnstap: DnstapOutputs,
-    /// The metrics of the small directives.
+    /// The counters of small directives such as `acl` and `rewrite`.
     pub(crate) directive_counters: CounterRegistry,
     /// The metrics of server blocks.
     pub(crate) server_families: portolan_server::Families,
@@ -76,7 +76,7 @@ pub(crate) struct SharedServices {
     pub(crate) tasks: TaskTracker,
     /// Cancels the background tasks at shutdown.
     pub(crate) stop: CancellationToken,
-    /// The allocator of layer IDs.
+    /// The allocator of the IDs of record table layers.
     pub(crate) layers: LayerAllocator,
     pub(crate) publishers: Publishers,
 }

@@ -82,7 +82,8 @@ impl SignalListener {
         }
     }
 
-    /// Runs `work` like [`Self::during`], and returns the request to handle next, if any.
+    /// Runs `work` until it finishes or a stop signal arrives, like [`Self::during`]. Returns the
+    /// stop or reload request to handle next, if any.
     pub(crate) async fn until_stop(
         &mut self,
         work: impl Future<Output = ()>,

@@ -23,7 +23,8 @@ pub(crate) use self::identity::SourceIdentity;
 pub(crate) use self::layers::LayerAllocator;
 pub(crate) use self::running::RunningSource;
 
-/// The directives that provide name sources, in the order in which a server block searches them.
+/// The directives that supply DNS records, such as `hosts`, in the order in which a server block
+/// searches them.
 pub(crate) struct SourceDirectives(Vec<Box<dyn SourceDirective>>);
 
 impl SourceDirectives {

@@ -15,9 +15,10 @@ use crate::source::RunningSource;
 pub(crate) struct AwaitedSources {
     /// The time at which the last source was started.
     began: Option<Instant>,
-    /// For each input, whether its first load has finished or failed.
+    /// For each input of a source, such as a Docker engine, whether its first load has finished or
+    /// failed.
     loads: Vec<watch::Receiver<bool>>,
-    /// For each input, whether it has loaded completely.
+    /// For each input of a source, such as a Docker engine, whether all its records have loaded.
     complete: Vec<watch::Receiver<bool>>,
 }
 

@@ -8,11 +8,12 @@ use portolan_client::{authorities, system_authorities};
 use portolan_server::tls;
 use portolan_server::tls::Tls;
 
-/// Builds the TLS settings of a directive, with certificates that reload on change. Returns `None`
-/// if TLS is off.
+/// Builds a listener's TLS settings from a `tls` directive, with certificates that reload on
+/// change. Returns `None` if TLS is off.
 ///
-/// A new listener waits for a certificate that cannot be loaded yet. For one that `is_running` that
-/// is an error, so that a reload with a wrong path does not take its certificate away.
+/// If a certificate cannot be loaded yet, a new listener waits for it. For a listener that is
+/// already running (`is_running`) this is an error, so that a reload with a wrong path does not
+/// take its certificate away.
 pub(crate) fn serve(
     directive: &Tls,
     watcher: &Arc<CertificateWatcher>,

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 #[derive(Default)]
 struct TableChangeNotifier(Notify);
 
-/// The maximum number of records that are tracked.
+/// The maximum number of records containing the public IP address that are tracked.
 const MAX_RECORDS: usize = 100;
 
 impl TableObserver for TableChangeNotifier {

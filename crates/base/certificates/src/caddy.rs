@@ -5,7 +5,8 @@ use std::{fs, io};
 
 use crate::CertificateLoadError;
 
-/// Returns the chain and key paths of each certificate, sorted by name.
+/// Returns the chain and key file paths of each certificate in Caddy's data directory, sorted by
+/// name.
 pub(crate) fn files(data: &Path) -> Result<Vec<[PathBuf; 2]>, CertificateLoadError> {
     // The volume of Caddy's image is one level above the data directory.
     let below = data.join("caddy");

@@ -38,7 +38,8 @@ pub(crate) struct CertificateEntry {
 }
 
 impl ServerCertificate {
-    /// Reads a chain and a key in PEM form. Errors name `files`.
+    /// Parses a certificate chain and a private key in PEM form. `files` are the paths to name in
+    /// error messages.
     pub(crate) fn parse(
         files: IdentityPaths<'_>,
         chain: &[u8],

@@ -29,7 +29,7 @@ pub enum CertificateLoadError {
     /// The file is not in the format of Traefik's `acme.json`.
     #[error("{}: the file is not in the format of Traefik's acme.json: {}", .0.display(), .1)]
     NotTraefik(PathBuf, String),
-    /// The proxy has not obtained any certificate yet.
+    /// The reverse proxy (Traefik or Caddy) has not stored any certificate at this path yet.
     #[error("{}: the file contains no certificate yet", .0.display())]
     Empty(PathBuf),
     /// A self-signed certificate cannot be generated, because the system provides no randomness.

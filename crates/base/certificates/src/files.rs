@@ -41,14 +41,16 @@ impl OpenFiles {
         read.map_err(|error| CertificateLoadError::Unreadable(path.to_owned(), error))
     }
 
-    /// Returns the stamp of a file, or `None` if it is not accessible.
+    /// Returns the metadata used to detect changes to a file, or `None` if the file is not
+    /// accessible.
     pub(crate) fn stamp(&self, path: &Path) -> Option<FileStamp> {
         let metadata = fs::metadata(path).ok();
         let metadata = metadata.or_else(|| self.retained(path)?.metadata().ok())?;
         Some(FileStamp::from_metadata(&metadata))
     }
 
-    /// Returns the stored descriptor, unless the path is known to refer to a different file by now.
+    /// Returns the descriptor kept open from an earlier read of `path`, unless the path is known to
+    /// refer to a different file by now.
     fn retained(&self, path: &Path) -> Option<&File> {
         let file = self.0.get(path)?;
         let own = file.metadata().ok()?;

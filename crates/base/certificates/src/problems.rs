@@ -14,8 +14,8 @@ pub(crate) const CERTIFICATE_NOT_YET_VALID: ProblemKind =
 pub(crate) const CERTIFICATE_EXPIRING: ProblemKind = ProblemKind::info("certificate_expiring");
 pub(crate) const CERTIFICATE_UNTRUSTED: ProblemKind = ProblemKind::info("certificate_untrusted");
 
-/// Describes a source that cannot be loaded. `is_empty` is whether it has supplied no certificate
-/// so far.
+/// Returns the problem report for a certificate source that cannot be loaded. `is_empty` means that
+/// it has supplied no certificate so far.
 pub(crate) fn unloadable(
     origin: &CertificateSource,
     is_empty: bool,

@@ -55,7 +55,8 @@ impl CertificateSource {
         Ok(entries)
     }
 
-    /// Returns the stamps of the source's files, for detecting changes.
+    /// Returns a metadata stamp for each of the source's files. Comparing stamps detects changed
+    /// files.
     pub(crate) fn stamps(&self, open: &OpenFiles) -> Vec<Option<FileStamp>> {
         let paths = match self {
             Self::SelfSigned => Vec::new(),

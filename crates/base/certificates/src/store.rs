@@ -16,14 +16,14 @@ pub struct CertificateStore {
     /// The certificates with their entry IDs. Handshakes read them without a lock.
     certificates: ArcSwap<Vec<(String, Arc<ServerCertificate>)>>,
     seen: Mutex<WatchedFiles>,
-    /// Holds the problem of files that cannot be loaded.
+    /// Reports certificate files that cannot be loaded to the problem registry.
     reporter: ProblemReporter,
 }
 
 /// The result of checking a store's files for changes.
 #[derive(Debug, Default)]
 pub(crate) struct RefreshResult {
-    /// The certificates that were not loaded before.
+    /// The new or renewed certificates that this refresh has loaded.
     pub(crate) renewed: Vec<Arc<ServerCertificate>>,
     /// The load errors to report.
     pub(crate) errors: Vec<CertificateLoadError>,
@@ -34,11 +34,12 @@ pub(crate) struct RefreshResult {
     pub(crate) is_ok: bool,
 }
 
-/// The open descriptors and last known stamps of a store's files.
+/// The open descriptors of a certificate store's files, and the metadata stamps that detect changes
+/// to them.
 #[derive(Debug, Default)]
 struct WatchedFiles {
     open: OpenFiles,
-    /// The stamps taken just before the last read.
+    /// The metadata stamps of the files, taken just before the last read to detect later changes.
     stamps: Vec<Option<FileStamp>>,
     /// Whether the last read had errors that are not reported yet.
     has_pending_errors: bool,
@@ -71,7 +72,8 @@ impl CertificateStore {
         certificates.iter().map(|(_, it)| Arc::clone(it)).collect()
     }
 
-    /// Raises the problem for a load error, or clears it if there is none.
+    /// Reports a certificate load error to the problem registry. `None` clears the reported
+    /// problem.
     pub(crate) fn report(&self, error: Option<&CertificateLoadError>) {
         let is_empty = self.certificates.load().is_empty();
         let problem = error.map(|error| problems::unloadable(&self.origin, is_empty, error));
@@ -119,8 +121,8 @@ impl CertificateStore {
         refreshed
     }
 
-    /// Reads the files and adopts the usable certificates. With `is_waiting`, the store is known to
-    /// be empty, and an empty source is not an error.
+    /// Reads the files and stores the usable certificates. `is_waiting` means that the store has no
+    /// certificate yet, so that a source without any is not an error.
     fn read(&self, open: &mut OpenFiles, is_waiting: bool) -> RefreshResult {
         let mut refreshed = RefreshResult::default();
         let entries = match self.origin.read(open) {

@@ -43,7 +43,8 @@ pub(crate) fn read(
     Ok(entries)
 }
 
-/// Parses one item of `Certificates`. `location` identifies it in errors.
+/// Parses one item of the `Certificates` array in Traefik's `acme.json`. `location` identifies the
+/// item in errors.
 fn certificate(location: &Path, stored: &Value) -> Result<ServerCertificate, CertificateLoadError> {
     let field = |name: &str| {
         let decoded = STANDARD.decode(stored[name].as_str().unwrap_or_default());

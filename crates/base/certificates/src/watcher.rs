@@ -30,11 +30,11 @@ pub struct CertificateWatcher {
     key_files: Mutex<BTreeMap<PathBuf, Weak<KeyLogFile>>>,
     /// The labels of the certificates that have a series in the expiry metric.
     measured: Mutex<BTreeSet<String>>,
-    /// Holds the problems of certificates that are not valid, or soon will not be.
+    /// Reports certificates that are invalid, or soon will be, to the problem registry.
     reporter: ProblemReporter,
     /// `portolan_tls_certificate_expiry_seconds`
     expiry: GaugeVec,
-    /// Starts the task with the first store.
+    /// Ensures that the polling task is started once, when the first certificate store is added.
     start: Once,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -210,8 +210,9 @@ impl CertificateWatcher {
     }
 }
 
-/// Returns whether a file is a named pipe. Unlike a missing file, or the directory or null device
-/// that a container gets in its place, a pipe is not worth waiting for.
+/// Returns whether a load error means that the certificate file is a named pipe. Unlike a missing
+/// file, or the directory or null device that a container gets in its place, a pipe is not worth
+/// waiting for.
 fn is_pipe(error: &CertificateLoadError) -> bool {
     let CertificateLoadError::Unreadable(path, _) = error else {
         return false;

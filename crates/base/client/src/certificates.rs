@@ -140,8 +140,8 @@ pub fn client_config(
     Ok(client_config_with(authorities, Some(key)))
 }
 
-/// Builds a TLS client configuration like [`client_config`], from a client certificate that is
-/// already loaded.
+/// Builds a TLS client configuration that trusts `authorities` and presents the already loaded
+/// client certificate `key`, if any.
 pub fn client_config_with(authorities: RootCertStore, key: Option<CertifiedKey>) -> ClientConfig {
     let builder = builder().with_root_certificates(authorities);
     match key {

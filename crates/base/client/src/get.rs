@@ -19,9 +19,9 @@ use crate::trust::TlsVerification;
 /// A GET request. No redirect is followed.
 #[derive(Clone, Copy, Debug)]
 pub struct GetRequest<'a> {
-    /// The name for `Host` and for TLS.
+    /// The server's host name, sent in the `Host` header and used as the TLS server name.
     pub host: &'a str,
-    /// The path.
+    /// The URL path to request.
     pub path: &'a str,
     /// The certificate verification policy, or `None` for plain HTTP.
     pub tls: Option<TlsVerification>,

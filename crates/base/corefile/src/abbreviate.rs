@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 /// Shortens a long message by eliding the middle of its long words, and then of the whole message.
-/// The text around a word, such as quotes and the remedy, is kept.
+/// The text around a word, such as quotes and the suggested fix, is kept.
 pub(crate) fn abbreviate(message: String) -> String {
     if message.len() <= MAX_UNABBREVIATED_LEN {
         return message;

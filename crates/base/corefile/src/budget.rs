@@ -14,7 +14,8 @@ const MAX_WORDS: usize = 4_000_000;
 const MAX_BYTES: usize = 128 << 20;
 const MAX_ZONES: usize = 1_000_000;
 
-/// The directives and properties whose ranges are addresses of clients rather than zones.
+/// The directives and properties in which a CIDR range means client addresses rather than reverse
+/// zones.
 const ADDRESS_LISTS: [&str; 8] = [
     "allow",
     "allow_from",
@@ -27,7 +28,8 @@ const ADDRESS_LISTS: [&str; 8] = [
 ];
 
 impl Diagnostics {
-    /// Adds words and their bytes to the budget. Returns whether loading may continue.
+    /// Counts words and their bytes against the limit on the expanded configuration's size. Returns
+    /// `false` if a limit is exceeded and loading must stop.
     pub fn count_words(&mut self, words: usize, bytes: usize, at: &SourcePosition) -> bool {
         self.budget.words += words;
         self.budget.bytes += bytes;
@@ -46,7 +48,8 @@ impl Diagnostics {
         false
     }
 
-    /// Adds zones to the budget. Returns whether loading may continue.
+    /// Counts zones against the limit on zones in a configuration. Returns `false` if a limit is
+    /// exceeded and loading must stop.
     pub(crate) fn count_zones(&mut self, zones: usize, at: &SourcePosition) -> bool {
         self.budget.zones = self.budget.zones.saturating_add(zones);
         if self.budget.zones > MAX_ZONES {
@@ -60,7 +63,8 @@ impl Diagnostics {
     }
 }
 
-/// Counts the zones of all keys, and the reverse zones that address ranges in directives expand to.
+/// Counts the zones of all server block keys, and the reverse zones that address ranges in
+/// directives expand to, against the limit on zones.
 pub fn count_written_zones(blocks: &[RawBlock], sink: &mut Diagnostics) {
     for block in blocks {
         let binds = block.directives.iter().filter(|it| it.name.text == "bind");

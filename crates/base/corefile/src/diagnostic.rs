@@ -56,12 +56,12 @@ pub struct IgnoredDirective {
     pub position: SourcePosition,
 }
 
-/// The part of a directive that has no effect.
+/// The extent to which a directive is ignored: wholly or in part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IgnoredExtent {
     /// The whole directive.
     Whole,
-    /// An argument, a property or a line.
+    /// Only one argument, property or line of the directive is ignored.
     Part,
 }
 
@@ -72,7 +72,7 @@ pub struct Diagnostics {
     errors: Vec<ConfigError>,
     /// The warnings, in the order in which they were found.
     warnings: Vec<ConfigWarning>,
-    /// The number of comments seen.
+    /// The number of comments found in the configuration text.
     comments: usize,
     has_stopped: bool,
     /// The directives and words that have no effect.
@@ -92,7 +92,8 @@ enum ConfigErrorKind {
     Syntax,
 }
 
-/// The amounts that a configuration has expanded to so far. [`crate::budget`] limits them.
+/// The number of words, bytes and zones that a configuration has expanded to so far through
+/// imports, variables and address ranges. [`crate::budget`] limits them.
 #[derive(Debug, Default)]
 pub struct ExpansionBudget {
     /// The number of words.
@@ -257,15 +258,15 @@ impl Diagnostics {
         }
     }
 
-    /// Records that a limit is exceeded. Later errors would only follow from this one, and are
-    /// dropped.
+    /// Records the error for an exceeded configuration size limit, and stops loading. Later errors
+    /// would only follow from this one, and are dropped.
     pub fn stop(&mut self, error: ConfigError) {
         if !std::mem::replace(&mut self.has_stopped, true) {
             self.errors.push(error);
         }
     }
 
-    /// Returns whether a limit has been exceeded.
+    /// Returns whether loading has stopped because the configuration exceeded a size limit.
     pub fn has_stopped(&self) -> bool {
         self.has_stopped
     }
@@ -280,12 +281,13 @@ impl Diagnostics {
         result.map_err(|error| self.error(error)).ok()
     }
 
-    /// Adds to the number of comments seen, which a conversion would leave out.
+    /// Adds to the number of comments found in the configuration. Converting it to another format
+    /// would lose them.
     pub fn count_comments(&mut self, count: usize) {
         self.comments += count;
     }
 
-    /// Returns the number of comments counted so far.
+    /// Returns the number of comments found in the configuration so far.
     pub fn comments(&self) -> usize {
         self.comments
     }

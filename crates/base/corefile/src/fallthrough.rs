@@ -33,8 +33,8 @@ impl Fallthrough {
     }
 }
 
-/// Returns whether `fallthrough_unsupported` is set, and reports an error if it is set without
-/// `fallthrough`. `written` is the property's token, if present.
+/// Returns whether the `fallthrough_unsupported` property is set, and reports an error if it is set
+/// without `fallthrough`. `written` is that property's token, or `None` if it is absent.
 pub fn unsupported(
     scope: &mut DirectiveScope<'_>,
     written: Option<&Token>,

@@ -10,8 +10,8 @@ pub struct DirectiveForm {
     pub shape: TomlShape,
     /// The TOML keys of the directive's arguments.
     pub arguments: &'static [ArgumentForm],
-    /// The argument that `false` translates to in TOML, for directives where that differs from
-    /// omitting them.
+    /// The Corefile argument that setting the directive to `false` in TOML translates to. `None` if
+    /// `false` is the same as omitting the directive.
     pub negated: Option<&'static str>,
     /// The properties in the order of the reference page. TOML keys are translated in this order.
     pub properties: &'static [PropertyForm],
@@ -47,7 +47,8 @@ pub struct PropertyForm {
 /// The type of a property's value in TOML.
 #[derive(Clone, Copy, Debug)]
 pub enum TomlValueKind {
-    /// The property has no key of its own and is written as one of the [`Lines`](Self::Lines).
+    /// The property has no TOML key of its own and is written as a Corefile line in a
+    /// [`Lines`](Self::Lines) list.
     None,
     /// `true` enables a property that has no arguments.
     Flag,
@@ -76,7 +77,7 @@ pub struct ArgumentForm {
     pub key: &'static str,
     /// The way the value is translated to Corefile tokens.
     pub word: ArgumentKind,
-    /// The fallback if the key is absent.
+    /// The Corefile token to insert, if any, when the argument's TOML key is absent.
     pub missing: ArgumentFallback,
 }
 
@@ -87,9 +88,9 @@ pub enum ArgumentKind {
     One,
     /// A list of tokens.
     Several,
-    /// The key, followed by the value.
+    /// Two tokens: the TOML key, followed by its value.
     Named,
-    /// The key alone, if the value is `true`.
+    /// The TOML key as a single token if its value is `true`, and otherwise no token.
     Flag,
 }
 
@@ -102,18 +103,19 @@ pub enum ArgumentFallback {
     Always(&'static str),
     /// Insert this token if a later argument is present.
     Default(&'static str),
-    /// If a later argument is present, insert the directive's argument with this key (first field),
-    /// or else the second field.
+    /// If a later argument is present, insert the value of the directive's argument whose TOML key
+    /// is the first field. If that is absent too, insert the second field.
     Argument(&'static str, &'static str),
-    /// Insert the second token if a later argument is present and the previous argument equals the
-    /// first.
+    /// Insert the second field as a token if a later argument is present and the previous argument
+    /// equals the first field.
     After(&'static str, &'static str),
     /// Insert nothing, but warn that the omission is probably an error and suggest this value.
     Warn(&'static str),
 }
 
 impl DirectiveForm {
-    /// Creates the form of a directive that is a table in TOML and has no arguments or properties.
+    /// Creates the syntax description of a directive that is a table in TOML and has no arguments
+    /// or properties.
     pub const fn new(syntax: &'static str) -> Self {
         Self {
             syntax,
@@ -124,7 +126,7 @@ impl DirectiveForm {
         }
     }
 
-    /// Sets the argument that `false` translates to in TOML.
+    /// Sets the Corefile argument that setting the directive to `false` in TOML translates to.
     pub const fn negated(self, word: &'static str) -> Self {
         Self {
             negated: Some(word),

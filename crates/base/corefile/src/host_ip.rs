@@ -10,7 +10,7 @@ use crate::position::SourcePosition;
 use crate::scope::DirectiveScope;
 use crate::words::ArgumentCursor;
 
-/// The host addresses that the names of containers point to.
+/// The addresses of the container host, to which the DNS names of its containers resolve.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostAddresses {
     /// The configured IPv4 and IPv6 addresses.
@@ -56,14 +56,15 @@ impl HostAddresses {
     }
 }
 
-/// Parses `IP…`.
+/// Parses the remaining arguments as the container host's IP addresses.
 pub fn read_host(words: &mut ArgumentCursor<'_>) -> Result<HostAddresses, ConfigError> {
     let tokens = words.expect_rest()?;
     HostAddresses::parse(tokens.iter().map(|token| token.text.as_str()))
         .map_err(|text| words.error(format!("invalid host_ip: {text} (an IPv4 or IPv6 address)")))
 }
 
-/// Parses `HOSTIP`, or returns `None` if it is not set.
+/// Parses the host addresses in the `HOSTIP` environment variable, or returns `None` if it is not
+/// set.
 pub fn host_of_environment(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,

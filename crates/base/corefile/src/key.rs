@@ -92,7 +92,7 @@ fn read_key(text: &str, default_port: u16) -> Result<ServerBlockKey, String> {
     })
 }
 
-/// Formats the key of the root zone for a scheme and port.
+/// Formats the server block key that serves the root zone with the given scheme and port.
 pub fn root_key(scheme: Scheme, port: u16) -> String {
     match scheme {
         Scheme::Dns => format!(".:{port}"),
@@ -106,7 +106,7 @@ fn parse_bracketed_address(zone: &str) -> Option<IpAddr> {
     address.parse().ok()
 }
 
-/// Returns the error for a key that is an IP address, with a hint to use `bind`.
+/// Returns the error for a server block key that is an IP address, with a hint to use `bind`.
 fn address_as_key_error(address: IpAddr, key: &str) -> String {
     let bind = if address.is_unspecified() {
         String::new()

@@ -64,8 +64,8 @@ impl DirectiveScope<'_> {
         }
     }
 
-    /// Finishes a property after which CoreDNS ignores the rest of the line. If another property
-    /// follows, it is left to be parsed, because that is what the author meant.
+    /// Finishes parsing a property whose extra arguments CoreDNS ignores. If the rest of the line
+    /// starts another property, it is left to be parsed, because that is what the author meant.
     pub fn end_property(&mut self, words: &mut ArgumentCursor<'_>) {
         match words.peek() {
             Some(next) if self.plugin.form.has_property(&next.text) => {
@@ -108,9 +108,9 @@ impl DirectiveScope<'_> {
         clamped
     }
 
-    /// Reads zones and ignores invalid ones. Returns `None` if there is no valid one.
+    /// Parses tokens as zone names and skips invalid ones. Returns `None` if there is no valid one.
     ///
-    /// This is only for directives whose zones decide neither answers nor access.
+    /// Use this only for directives whose zones affect neither answers nor access control.
     pub fn valid_zones(&mut self, tokens: &[Token]) -> Option<Vec<Name>> {
         let mut zones = Vec::new();
         for token in tokens {

@@ -4,7 +4,8 @@
 use crate::diagnostic::Diagnostics;
 use crate::token::{RawDirective, RawProperty, Token};
 
-/// Normalizes the properties of a directive.
+/// Rewrites the `header` rules and unquoted `template` records of a directive into their canonical
+/// form. Other directives are left unchanged.
 pub fn properties(directive: &mut RawDirective, sink: &mut Diagnostics) {
     for property in directive.block.iter_mut().flatten() {
         match (directive.name.text.as_str(), property.name.text.as_str()) {

@@ -42,8 +42,8 @@ pub struct BlockSetup<'a> {
 }
 
 impl DirectiveScope<'_> {
-    /// Returns the first occurrence of a directive that must not be repeated, and reports an error
-    /// for each further one.
+    /// Returns the first occurrence of a directive that must not be repeated, or `None` if it is
+    /// absent. Reports an error for each further occurrence.
     pub fn once<'d>(&mut self, written: &[&'d RawDirective]) -> Option<&'d RawDirective> {
         let (first, others) = written.split_first()?;
         for other in others {

@@ -16,13 +16,15 @@ const PIECE_LEN: usize = 12;
 /// The maximum length of a secret. Longer words are public keys or certificates.
 const MAX_LENGTH: usize = 200;
 
-/// The longest word that messages never shorten. A shortened word does not match as a whole.
+/// The length of the longest word that error messages never shorten. A longer secret may be
+/// shortened, and so cannot be found by whole-word matching.
 const MAX_UNSHORTENED: usize = 64;
 
 const MAX_PIECES: usize = 500_000;
 const MAX_PHRASES: usize = 1_000;
 
-/// The minimum length of a phrase. Shorter ones would match ordinary words in messages.
+/// The minimum length of a secret that is redacted by whole-word matching. Shorter ones would match
+/// ordinary words in messages.
 const MIN_PHRASE: usize = 4;
 
 const PLACEHOLDER: &str = "[hidden]";
@@ -37,7 +39,8 @@ pub struct Secrets {
     /// Secrets that are known by their context. They may be ordinary words, so they match only
     /// as a whole.
     phrases: BTreeSet<String>,
-    /// The variables that have been searched. A text may refer to one many times.
+    /// The names of the environment variables already scanned for secrets. A configuration may
+    /// refer to one many times.
     variables: BTreeSet<String>,
 }
 
@@ -99,7 +102,8 @@ impl Secrets {
         }
     }
 
-    /// Adds the words of a text that look random, passphrases, and the passwords of URLs.
+    /// Scans a text for secrets to redact: random-looking words, passphrases, and the passwords in
+    /// URLs.
     pub fn search(&mut self, text: &str) {
         let is_part = |it: char| it.is_ascii_alphanumeric() || matches!(it, '+' | '/' | '-' | '_');
         let mut before = None;

@@ -15,14 +15,16 @@ use crate::zone::parse_zones;
 
 /// Overrides configuration values with environment variables.
 pub struct EnvOverrides<'s, 'a> {
-    /// The scope that provides the variables and receives the errors.
+    /// The directive's parsing context, which provides the environment variables and collects the
+    /// errors.
     pub scope: &'s mut DirectiveScope<'a>,
     /// The position at which errors are reported.
     pub position: &'s SourcePosition,
 }
 
 impl EnvOverrides<'_, '_> {
-    /// Parses the variable `name` into `into`, if it is set.
+    /// Parses the environment variable `name` and overwrites `into` with the result, if the
+    /// variable is set.
     pub fn apply<T>(
         &mut self,
         name: &str,

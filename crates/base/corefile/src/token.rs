@@ -19,11 +19,11 @@ pub struct Token {
 /// A parsed server block whose directives are not interpreted yet.
 #[derive(Clone, Debug)]
 pub struct RawBlock {
-    /// The zone and port keys before the opening brace.
+    /// The server block's addresses before the opening brace, such as `example.org:53`.
     pub keys: Vec<Token>,
     /// The directives, in the order in which they are written.
     pub directives: Vec<RawDirective>,
-    /// The position of the first key.
+    /// The position of the server block's first address in the configuration.
     pub position: SourcePosition,
 }
 

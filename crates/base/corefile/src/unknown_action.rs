@@ -1,6 +1,7 @@
 //! The response to queries for names that no local source has.
 
-/// The response for a name that no local stage can answer and that does not fall through.
+/// The response to a query for a name that is unknown locally and does not fall through to the next
+/// directive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnknownAction {
     /// Send no response, as Joyride does, so that the client tries another server.

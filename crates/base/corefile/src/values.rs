@@ -88,7 +88,8 @@ pub fn read_endpoint(
     read_address(&mut words)
 }
 
-/// Reads the one argument of an HTTP endpoint, `[ADDRESS]`.
+/// Reads the optional listen address that is the only argument of an HTTP endpoint's directive.
+/// Returns `None` if it is omitted.
 pub fn read_address(words: &mut ArgumentCursor<'_>) -> Result<Option<ListenAddress>, ConfigError> {
     let Some(token) = words.take() else {
         return Ok(None);

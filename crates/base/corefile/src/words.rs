@@ -24,7 +24,8 @@ pub struct ArgumentCursor<'a> {
     rest: Iter<'a, Token>,
 }
 
-/// The directive being parsed, with what its error messages need.
+/// The syntax of the directive being parsed, and a test for directive names, both used to build
+/// error messages.
 #[derive(Clone, Copy)]
 pub struct DirectiveInfo {
     /// The syntax of the directive.

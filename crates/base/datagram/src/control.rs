@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use nix::libc;
 
-/// The control data that applies to all datagrams of one send call.
+/// The socket control messages (ancillary data) that apply to all datagrams of one send call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SendControl {
     /// The source address; `None` lets the kernel choose.
@@ -61,8 +61,9 @@ impl SendControl {
 }
 
 impl LocalAddress {
-    /// Appends the packet info. For an IPv4 client, an IPv6 socket accepts either form; the IPv4
-    /// form is shorter, so the kernel can keep it on its stack without allocating.
+    /// Appends this source address as a packet info control message. For an IPv4 client, an IPv6
+    /// socket accepts either form; the IPv4 form is shorter, so the kernel can keep it on its stack
+    /// without allocating.
     fn write(self, octets: &mut ControlBuffer) {
         match self.ip.to_canonical() {
             // `in_pktinfo`: interface, source address, and the destination address, which is used

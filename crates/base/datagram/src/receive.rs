@@ -25,7 +25,8 @@ pub const MAX_RECEIVE_BATCH: usize = 32;
 /// The part in the slot is then copied in front of the rest.
 #[derive(Debug)]
 pub struct BatchReceiver<P> {
-    /// The slots, followed by the overflow areas.
+    /// The receive buffer: a small slot for each datagram, followed by the overflow areas for
+    /// datagrams that exceed their slot.
     octets: Vec<u8>,
     /// The maximum size in octets of a datagram, or of a coalesced group.
     max_len: usize,
@@ -36,7 +37,8 @@ pub struct BatchReceiver<P> {
     /// The I/O vectors that `headers` point to, stored here to keep them alive.
     _iovecs: Vec<[libc::iovec; 2]>,
     headers: Vec<libc::mmsghdr>,
-    /// The number of headers that the kernel has modified and that must be reset.
+    /// The number of `recvmmsg` message headers that the kernel has modified and that must be reset
+    /// before the next call.
     used: usize,
     family: PhantomData<P>,
 }
@@ -187,13 +189,13 @@ impl<P: SockaddrLike> BatchReceiver<P> {
     }
 }
 
-/// Returns the number of octets received for a header.
+/// Returns the length in octets of the message that `recvmmsg` received into `header`.
 fn length(header: &libc::mmsghdr) -> usize {
     usize::try_from(header.msg_len).unwrap_or_default()
 }
 
-/// Returns the offset of a slot. The stride is a power of two plus one cache line, to avoid cache
-/// set conflicts.
+/// Returns the offset in the receive buffer of the slot for datagram `index`. The stride is a power
+/// of two plus one cache line, to avoid cache set conflicts.
 fn slot(index: usize) -> usize {
     index * (SLOT_LEN + 64)
 }
@@ -203,13 +205,15 @@ fn overflow_offset(max_len: usize, index: usize) -> usize {
     slot(MAX_RECEIVE_BATCH) + index * max_len
 }
 
-/// The size of a slot in octets, enough for any query and most coalesced groups of queries.
+/// The size in octets of each datagram's slot in the receive buffer, enough for any query and most
+/// coalesced groups of queries.
 const SLOT_LEN: usize = 2048;
 
 /// The size of a control message buffer in octets.
 const CONTROL: usize = CONTROL_LENGTH as usize;
 
-/// `CONTROL` as a `u8`, which converts to the length type of every C library.
+/// The size of a control message buffer in octets, as a `u8`, which converts to the length type of
+/// every C library.
 const CONTROL_LENGTH: u8 = 64;
 
 /// The size of `sockaddr_in6`, the larger of the two address types.

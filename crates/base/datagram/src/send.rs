@@ -127,5 +127,5 @@ pub(crate) fn empty_header() -> libc::msghdr {
     }
 }
 
-/// Sending never blocks.
+/// The flags for every send call, which make it non-blocking.
 const FLAGS: libc::c_int = libc::MSG_DONTWAIT;

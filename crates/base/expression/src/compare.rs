@@ -58,7 +58,8 @@ impl ComparisonBuilder {
         )
     }
 
-    /// Compares a number with a text.
+    /// Builds the comparison of a numeric operand with a string literal. Warns if the string is not
+    /// a number, because the two are then never equal.
     pub(crate) fn number(
         &mut self,
         number: NumberOperand,
@@ -75,7 +76,9 @@ impl ComparisonBuilder {
         }
     }
 
-    /// Compares an address with a text that is not an address, but may be a range.
+    /// Builds the comparison of the client or server address with a string that is not an IP
+    /// address. A CIDR range becomes a membership test, and anything else never matches. Both
+    /// produce a warning.
     fn range(
         &mut self,
         end: ConnectionSide,

@@ -12,23 +12,23 @@ use crate::property::{ConnectionSide, NumberProperty, TextProperty};
 /// A compiled boolean expression over the properties of a query.
 #[derive(Clone, Debug)]
 pub(crate) enum QueryCondition {
-    /// A constant.
+    /// A condition that is always true or always false.
     Always(bool),
     /// `do()`: the query has the DO bit set.
     DnssecOk,
-    /// `!`
+    /// Logical negation: `!`.
     Not(Box<Self>),
-    /// `&&`
+    /// `&&`: true if all of the conditions are true.
     All(Vec<Self>),
-    /// `||`
+    /// `||`: true if any of the conditions is true.
     Any(Vec<Self>),
     /// `==` between two conditions.
     Same(Box<Self>, Box<Self>),
-    /// `incidr()`
+    /// `incidr()`: true if the client or server address is within the network.
     InNetwork(ConnectionSide, IpNet),
-    /// Compares texts.
+    /// A comparison of two string operands.
     Texts(TextOperand, ComparisonOp, TextOperand),
-    /// Compares numbers.
+    /// A comparison of two integer operands.
     Numbers(NumberOperand, ComparisonOp, NumberOperand),
     /// `matches`: searches a string for a regular expression.
     Matches(TextOperand, Regex),

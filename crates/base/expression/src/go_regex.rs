@@ -36,7 +36,7 @@ pub fn compile_regex(pattern: &str) -> Result<Regex, String> {
 enum RegexAtom {
     /// One character, which may begin a range.
     Character(String),
-    /// Anything else.
+    /// Regex syntax that is not a single character, such as `\d`, and so cannot begin a range.
     Other(String),
 }
 
@@ -66,7 +66,7 @@ fn is_repetition(text: &str) -> bool {
     after_digits.starts_with('}') && !min.is_empty() && is_digits(max)
 }
 
-/// Translates what follows a backslash.
+/// Translates the Go regex escape sequence after a backslash to the syntax of the `regex` crate.
 fn escaped(rest: &mut Chars<'_>) -> RegexAtom {
     let Some(next) = rest.next() else {
         return RegexAtom::Other("\\".to_owned());
@@ -114,8 +114,9 @@ fn escaped(rest: &mut Chars<'_>) -> RegexAtom {
     }
 }
 
-/// Translates a class after its `[`. Go has neither nested classes nor set operations, and
-/// a hyphen that cannot be part of a range is literal.
+/// Translates a Go regex character class, starting after its `[`, to the syntax of the `regex`
+/// crate. Go has neither nested classes nor set operations, and a hyphen that cannot be part of a
+/// range is literal.
 fn class(rest: &mut Chars<'_>, out: &mut String) {
     out.push('[');
     if rest.as_str().starts_with('^') {

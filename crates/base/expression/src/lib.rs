@@ -31,7 +31,8 @@ pub use range::parse_range;
 pub use record_type::record_type;
 pub use regex_budget::with_regex_budget;
 
-/// A condition on queries.
+/// A parsed boolean expression that tests the properties of a DNS query, as used by the `view`
+/// directive.
 #[derive(Clone, Debug)]
 pub struct Expression(QueryCondition);
 
@@ -48,9 +49,9 @@ pub struct ExpressionError {
 /// A warning about a part of an expression that is valid but probably unintended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpressionWarning {
-    /// The position of that part, in characters from the start.
+    /// The position of the suspicious text, in characters from the start of the expression.
     pub at: usize,
-    /// A message that explains how the part is interpreted and what to write instead.
+    /// A message that explains how the suspicious text is interpreted and what to write instead.
     pub what: String,
 }
 

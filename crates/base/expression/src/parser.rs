@@ -6,7 +6,8 @@ use crate::lexer::{Token, TokenKind, error, tokens};
 use crate::property::{ConnectionSide, NumberProperty, TextProperty};
 use crate::{ExpressionError, ExpressionWarning, MAX_DEPTH, compile_regex, parse_range};
 
-/// `in` copies its left side for each item of the list, so nested lists grow exponentially.
+/// The maximum factor by which expanding `in` lists may grow an expression. `in` copies its left
+/// side for each item of the list, so nested lists grow exponentially.
 const MAX_GROWTH: usize = 32;
 
 /// A parsed subexpression with its source position.
@@ -26,13 +27,13 @@ enum TypedValue {
 
 /// A binary operator between two operands, such as `==`, `in` or `matches`.
 enum BinaryOperator {
-    /// `==` and the like.
+    /// A comparison operator, such as `==` or `<`.
     Relation(ComparisonOp),
     /// `in`
     In,
     /// `matches`
     Matches,
-    /// `contains` and the like.
+    /// A substring test: `contains`, `startsWith` or `endsWith`.
     Substring(MatchPosition),
 }
 
@@ -45,7 +46,8 @@ struct ExpressionParser {
     end: usize,
     /// The current nesting depth.
     depth: usize,
-    /// The characters that `in` has copied so far.
+    /// The number of source characters duplicated so far by expanding `in`, which copies its left
+    /// side for each list item.
     copied: usize,
     /// Builds comparisons, and collects the warnings about them.
     comparer: ComparisonBuilder,
@@ -81,7 +83,8 @@ impl ExpressionParser {
         })
     }
 
-    /// Parses operands separated by either spelling of a logical operator.
+    /// Parses operands joined by one logical operator, written as a symbol or a word, such as `&&`
+    /// or `and`.
     fn joined(
         &mut self,
         join: fn(Vec<QueryCondition>) -> QueryCondition,

@@ -21,11 +21,11 @@ pub struct ExpressionInput<'a> {
 /// A string-valued query property, such as `name()`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TextProperty {
-    /// `name()`: in lower case, with a final dot.
+    /// `name()`: the query name in lower case, with a final dot.
     Name,
-    /// `type()`: the mnemonic.
+    /// `type()`: the mnemonic of the query type, such as `AAAA`.
     Type,
-    /// `class()`: the mnemonic.
+    /// `class()`: the mnemonic of the query class, such as `IN`.
     Class,
     /// `proto()`: `udp` or `tcp`.
     Protocol,
@@ -56,7 +56,8 @@ pub(crate) enum ConnectionSide {
 }
 
 impl ExpressionInput<'_> {
-    /// Returns the IP address of one side, with IPv4-mapped addresses converted to IPv4.
+    /// Returns the client's or the server's IP address, with IPv4-mapped addresses converted to
+    /// IPv4.
     pub(crate) fn address(&self, side: ConnectionSide) -> IpAddr {
         self.socket_address(side).ip().to_canonical()
     }

@@ -8,8 +8,8 @@ use regex::{Error, Regex, RegexBuilder};
 
 const MAX_TOTAL: usize = 256 << 20;
 
-/// The `regex` crate does not report the size of a compiled expression, so each is charged the
-/// smallest of these limits under which it compiles.
+/// The size limits in bytes under which compiling a regular expression is tried. The `regex` crate
+/// does not report the compiled size, so the smallest limit that succeeds counts as that size.
 const SIZES: [usize; 7] = [
     4 << 10,
     16 << 10,
@@ -33,8 +33,9 @@ pub fn with_regex_budget<T>(read: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Compiles a pattern, and charges it to the budget if there is one. A pattern that is too large is
-/// charged as well, because finding that out takes as long as compiling it.
+/// Compiles a regular expression, and charges it to the size budget of `with_regex_budget` if one
+/// is active. A pattern that is too large is charged as well, because finding that out takes as
+/// long as compiling it.
 pub(crate) fn compile(pattern: &str) -> Result<Regex, Error> {
     let Some(remaining) = REMAINING.get() else {
         return Regex::new(pattern);

@@ -2,7 +2,7 @@
 
 use crate::{MAX_OUTPUT, TemplateErrorKind};
 
-/// The remaining work allowance of a render, in octets read, written or moved.
+/// The work that rendering one template may still do, in octets read, written or moved.
 #[derive(Debug)]
 pub(crate) struct RenderBudget(usize);
 
@@ -24,5 +24,5 @@ impl Default for RenderBudget {
     }
 }
 
-/// The cost of one evaluation step or list item.
+/// The amount charged to the render budget for one evaluation step or list item, in octets.
 pub(crate) const STEP_COST: usize = 64;

@@ -4,8 +4,8 @@ use crate::TemplateErrorKind;
 use crate::budget::{RenderBudget, STEP_COST};
 use crate::value::TemplateValue;
 
-/// Appends a value, charging the budget as it goes, because lists may share items and print far
-/// larger than they are in memory.
+/// Appends the text of a template value, charging the render budget as it goes, because lists may
+/// share items and print far larger than they are in memory.
 pub(crate) fn write_value(
     value: &TemplateValue,
     out: &mut String,

@@ -15,7 +15,7 @@ use crate::lex::parse_integer;
 use crate::printf::printf;
 use crate::value::TemplateValue;
 
-/// The result of a function call. `Ok(None)` means that the result is unknown.
+/// The result of calling a template function. `Ok(None)` means that its value cannot be determined.
 type CallResult = Result<Option<TemplateValue>, TemplateErrorKind>;
 
 pub(crate) fn call(

@@ -15,7 +15,8 @@ pub enum UnresolvedValue {
 /// private-use marker character.
 #[derive(Debug, Default)]
 pub struct UnresolvedValues {
-    /// The unresolved values, in the order of their marker characters.
+    /// The values that rendering could not determine, in the order of the marker characters that
+    /// stand for them in the output.
     gaps: Vec<UnresolvedValue>,
     /// The index of each value in `gaps`.
     indices: HashMap<UnresolvedValue, u32>,
@@ -61,7 +62,8 @@ pub fn is_marker(c: char) -> bool {
     (FIRST_MARKER..FIRST_MARKER + MAX_GAPS).contains(&u32::from(c))
 }
 
-/// Removes all marker characters, which yields the text that Go would see.
+/// Removes the marker characters that stand for unresolved values, which yields the text that Go
+/// would see.
 pub(crate) fn strip_markers(text: &str) -> std::borrow::Cow<'_, str> {
     if text.contains(is_marker) {
         text.replace(is_marker, "").into()
@@ -74,5 +76,6 @@ pub(crate) fn strip_markers(text: &str) -> std::borrow::Cow<'_, str> {
 /// these characters in any string, and real text does not use them.
 const FIRST_MARKER: u32 = 0x10_0000;
 
-/// Maximum number of distinct markers in one rendered text.
+/// Maximum number of distinct unresolved values, each with its own marker character, in one
+/// rendered template.
 const MAX_GAPS: u32 = 4096;

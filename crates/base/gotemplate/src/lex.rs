@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::{TemplateError, TemplateErrorKind};
 
-/// A run of literal text or one action, with its line number.
+/// A run of literal template text or one `{{ … }}` action, with its line number.
 #[derive(Debug)]
 pub(crate) struct TemplateSegment<'a> {
     /// The 1-based line on which the segment starts.
@@ -20,14 +20,14 @@ pub(crate) enum SegmentKind<'a> {
     Action(Vec<SpacedToken<'a>>),
 }
 
-/// A token of an action, and whether white space precedes it.
+/// A token of a `{{ … }}` template action, and whether white space precedes it.
 #[derive(Debug)]
 pub(crate) struct SpacedToken<'a> {
     pub(crate) token: Token<'a>,
     pub(crate) follows_space: bool,
 }
 
-/// A lexical token within an action.
+/// A lexical token within a `{{ … }}` template action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Token<'a> {
     /// A string literal, without its quotes.

@@ -36,13 +36,13 @@ struct TemplateParser<'a> {
     depth: usize,
 }
 
-/// A cursor over the remaining tokens of an action.
+/// A cursor over the remaining tokens of a `{{ … }}` template action.
 struct ActionTokens<'a> {
     /// The remaining tokens, in reverse order.
     rest: Vec<SpacedToken<'a>>,
 }
 
-/// The construct that terminates a block.
+/// The construct that terminates a template block: `end`, `else` or the end of the input.
 enum BlockEnd<'a> {
     EndOfInput,
     End,
@@ -347,7 +347,7 @@ impl<'a> ActionTokens<'a> {
         Vec::new()
     }
 
-    /// Fails if any token is left.
+    /// Fails if the template action has any unconsumed token.
     fn finish(&self) -> Result<(), TemplateErrorKind> {
         match self.peek() {
             None => Ok(()),

@@ -55,7 +55,7 @@ struct FormatReader<'a> {
 struct FormatSpec<'a> {
     /// Any of `-`, `0`, `+`, `#` and space.
     flags: &'a str,
-    /// Whether the padding follows the value.
+    /// Whether the value is left-aligned, so that the padding follows it.
     is_left: bool,
     /// The minimum number of characters.
     width: usize,
@@ -256,7 +256,8 @@ impl FormatSpec<'_> {
     }
 }
 
-/// Quotes and escapes a string, leaving marker characters intact.
+/// Quotes and escapes a string, leaving intact the marker characters that stand for unresolved
+/// values.
 fn quoted(text: &str) -> String {
     let mut out = String::from('"');
     for c in text.chars() {

@@ -34,7 +34,7 @@ struct TemplateRenderer<'t> {
     depth: usize,
 }
 
-/// The control flow after rendering a block.
+/// The outcome of rendering a template block: it ran to its end, or hit `break` or `continue`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BlockFlow {
     /// The block ran to its end.
@@ -155,8 +155,8 @@ impl<'t> TemplateRenderer<'t> {
         Ok(BlockFlow::Next)
     }
 
-    /// Renders one arm of an `if`, `with` or `range`, or returns `None` if the arm is not taken. An
-    /// unknown condition prints its marker and skips all remaining arms.
+    /// Renders one arm of an `if`, `with` or `range`, or returns `None` if the arm is not taken. A
+    /// condition that cannot be evaluated prints a marker character and skips all remaining arms.
     fn arm(
         &mut self,
         arm: &'t BranchArm,
@@ -266,7 +266,8 @@ impl<'t> TemplateRenderer<'t> {
         Ok(value.unwrap_or_default())
     }
 
-    /// Evaluates a command. `last` is the piped value, which becomes the last argument.
+    /// Evaluates one command of a template pipeline. `last` is the previous command's value, which
+    /// becomes the last argument.
     fn command(
         &mut self,
         command: &'t [Operand],
@@ -372,7 +373,8 @@ impl<'t> TemplateRenderer<'t> {
         Ok(value)
     }
 
-    /// Calls a function. An unknown argument makes the result unknown.
+    /// Calls a template function. If an argument's value cannot be determined, neither can the
+    /// result.
     fn call(
         &mut self,
         name: &str,
@@ -389,7 +391,8 @@ impl<'t> TemplateRenderer<'t> {
         Ok(value.unwrap_or_else(|| self.unknown(name.to_owned())))
     }
 
-    /// Returns the value of an environment variable, or a marker if it is unset or empty.
+    /// Returns the value of an environment variable. If it is unset or empty, returns a marker
+    /// character that stands for the unresolved value.
     fn variable(&mut self, name: &str) -> String {
         match (self.env)(name).filter(|value| !value.is_empty()) {
             Some(value) => value,
@@ -426,8 +429,8 @@ impl<'t> TemplateRenderer<'t> {
         Ok(expanded + rest)
     }
 
-    /// Returns whether a value is the marker of an unknown result. No function embeds such a marker
-    /// in a longer string.
+    /// Returns whether a value is the marker character that stands for an unknown function, field
+    /// or variable. No function embeds such a marker in a longer string.
     fn is_unknown(&self, value: &TemplateValue) -> bool {
         let TemplateValue::Text(text) = value else {
             return false;
@@ -439,7 +442,8 @@ impl<'t> TemplateRenderer<'t> {
         matches!(gap, Some(UnresolvedValue::Unknown(_)))
     }
 
-    /// Registers an unknown function, field or variable and returns its marker as a value.
+    /// Registers an unknown function, field or variable, and returns the marker character that
+    /// stands for it in the output.
     fn unknown(&mut self, what: String) -> TemplateValue {
         let mark = self
             .rendered

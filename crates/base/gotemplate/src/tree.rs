@@ -47,7 +47,7 @@ pub(crate) enum ArmKind {
 /// A chain of commands, each of which receives the previous one's value as its last argument.
 #[derive(Debug)]
 pub(crate) struct Pipeline {
-    /// Line of the action.
+    /// The template line on which the pipeline's action starts.
     pub(crate) line: usize,
     /// The variables that receive the result.
     pub(crate) variables: Vec<Box<str>>,
@@ -64,7 +64,7 @@ pub(crate) struct Operand {
     pub(crate) fields: Vec<Box<str>>,
 }
 
-/// The base expression of an operand, before any field access.
+/// The base expression of a template operand, such as `$x` in `$x.a.b`.
 #[derive(Debug)]
 pub(crate) enum OperandTerm {
     /// The current data (`.`).

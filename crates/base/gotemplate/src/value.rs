@@ -68,7 +68,7 @@ impl TemplateValue {
         }
     }
 
-    /// Returns the cost in bytes of testing or comparing the value.
+    /// Returns the cost of testing or comparing the value, in bytes charged to the render budget.
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Text(text) => text.len(),

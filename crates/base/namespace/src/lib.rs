@@ -9,7 +9,7 @@
 use portolan_proto::Name;
 use psl::{List, Psl as _};
 
-/// The reason why a name is sensitive.
+/// The reason why serving a domain name is a security risk, as it is for `localhost` or `wpad`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SensitiveNameKind {
     /// A wildcard for a whole public suffix, such as `*.org`, `*.co.uk` or `*.duckdns.org`.
@@ -23,7 +23,7 @@ pub enum SensitiveNameKind {
 }
 
 impl SensitiveNameKind {
-    /// Returns why a name is sensitive, or `None` for an ordinary name.
+    /// Returns why serving `name` is a security risk, or `None` for an ordinary name.
     pub fn classify(name: &Name) -> Option<Self> {
         let labels: Vec<&[u8]> = name.labels().collect();
         match labels.as_slice() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The longest text of a problem, in bytes. Texts quote labels and files, which can be any size.
 const MAX_TEXT: usize = 600;
 
-/// The severity of a problem. The worst severity sorts first.
+/// The severity of an operational problem. The worst severity sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
     /// Clients get failures or wrong answers, or soon will.
@@ -30,7 +30,8 @@ pub struct ProblemKind {
     pub code: &'static str,
 }
 
-/// One problem, identified by its kind and its subject.
+/// An operational problem to show to the operator, identified by its kind and its subject, such as
+/// a file or an upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The kind of problem.
@@ -39,15 +40,16 @@ pub struct Problem {
     pub subject: String,
     /// One sentence that says what is wrong.
     pub title: String,
-    /// Sentences that give the cause and the consequence.
+    /// The cause and the consequence of the problem, in full sentences.
     pub detail: String,
-    /// Sentences that say how to fix it.
+    /// Instructions for fixing the problem, in full sentences.
     pub remedy: String,
     /// The directive that is affected, if there is one.
     pub plugin: Option<&'static str>,
     /// The zone or name to which the effect is limited, in lower case and without the final dot.
     pub zone: Option<String>,
-    /// The time after which the problem clears unless it is raised again.
+    /// The time after which the problem clears unless it is raised again. With `None`, it stays
+    /// until it is cleared.
     pub lifetime: Option<Duration>,
 }
 
@@ -104,7 +106,7 @@ impl Problem {
         }
     }
 
-    /// Sets the sentences that give the cause and the consequence.
+    /// Sets the text that explains the problem's cause and consequence.
     #[must_use]
     pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.detail = truncated(detail.into());

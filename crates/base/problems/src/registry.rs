@@ -13,7 +13,7 @@ pub const MAX_PER_KIND: usize = 1024;
 /// A problem that is currently raised.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ActiveProblem {
-    /// The latest description.
+    /// The problem as it was most recently raised.
     pub problem: Problem,
     /// The time at which the problem was first raised.
     pub since: SystemTime,
@@ -22,8 +22,9 @@ pub struct ActiveProblem {
 /// The unique ID of a problem reporter.
 pub(crate) type ReporterId = u64;
 
-/// One moment on both clocks. Lifetimes use the monotonic one, because a wrong wall clock is one
-/// of the problems that get reported and then corrected.
+/// The current time on both the monotonic clock and the wall clock. Problem lifetimes use the
+/// monotonic one, because a wrong wall clock is one of the problems that get reported and then
+/// corrected.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClockReading {
     pub(crate) monotonic: Instant,
@@ -88,7 +89,7 @@ impl ProblemRegistry {
         Some(entry.active.problem)
     }
 
-    /// Removes and returns the problems of a kind whose subject `keep` rejects.
+    /// Removes and returns the problems of one kind for which `keep(subject)` is `false`.
     pub(crate) fn retain(
         &mut self,
         owner: ReporterId,

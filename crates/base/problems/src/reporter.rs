@@ -41,10 +41,11 @@ impl ProblemReporter {
         self.raise_with(problem, log_raised);
     }
 
-    /// Raises a problem as [`raise`](Self::raise) does, but has `log` write the line.
+    /// Raises or updates a problem as [`raise`](Self::raise) does, but calls `log` instead of
+    /// writing the standard log line.
     ///
-    /// This is for problems whose log line has a documented message and fields. The line should
-    /// end with `problem = problem.kind.code` and `hint = problem.remedy`.
+    /// This is for problems whose log line has a documented message and fields. The line should end
+    /// with `problem = problem.kind.code` and `hint = problem.remedy`.
     pub fn raise_with(&self, problem: Problem, log: impl FnOnce(&Problem)) {
         debug_assert!(!problem.remedy.is_empty(), "no remedy: {problem:?}");
         let should_log = registry().raise(self.owner, &problem, now());
@@ -59,12 +60,13 @@ impl ProblemReporter {
         cleared.inspect(log_cleared).is_some()
     }
 
-    /// Makes `problems` the only ones of their kind: raises them, and clears all others.
+    /// Raises `problems`, and clears this reporter's other problems of the given kind.
     pub fn replace(&self, kind: ProblemKind, problems: impl IntoIterator<Item = Problem>) {
         self.replace_with(kind, problems, log_raised);
     }
 
-    /// Replaces problems as [`replace`](Self::replace) does, but has `log` write the lines.
+    /// Replaces this reporter's problems of one kind as [`replace`](Self::replace) does, but calls
+    /// `log` instead of writing the standard log lines.
     pub fn replace_with(
         &self,
         kind: ProblemKind,
@@ -81,8 +83,8 @@ impl ProblemReporter {
         }
     }
 
-    /// Clears the problems of a kind whose subject `keep` rejects. `keep` runs under the lock of
-    /// the registry, so it must not use a reporter.
+    /// Clears the problems of one kind for which `keep(subject)` is `false`. `keep` runs under the
+    /// lock of the problem registry, so it must not use a reporter.
     pub fn retain(&self, kind: ProblemKind, keep: impl Fn(&str) -> bool) {
         let cleared = registry().retain(self.owner, kind, keep);
         cleared.iter().for_each(log_cleared);

@@ -112,9 +112,9 @@ impl Ede {
     pub const CACHED_ERROR: Self = Self(13);
     /// The server cannot answer yet.
     pub const NOT_READY: Self = Self(14);
-    /// The operator of the server blocks the name (§4.16).
+    /// The operator of the server blocks the name (RFC 8914 §4.16).
     pub const BLOCKED: Self = Self(15);
-    /// The name is blocked at the client's request (§4.18).
+    /// The name is blocked at the client's request (RFC 8914 §4.18).
     pub const FILTERED: Self = Self(17);
     /// The client is not authorized to send this query.
     pub const PROHIBITED: Self = Self(18);

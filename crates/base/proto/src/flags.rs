@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::{Opcode, Rcode};
 
-/// The second 16 bits of a message header.
+/// The flags word of a DNS message header, which also holds the opcode and the response code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flags(pub u16);
 
@@ -21,7 +21,7 @@ impl Flags {
     pub const RECURSION_AVAILABLE: u16 = 0x0080;
     /// AD: the data was validated (RFC 4035 §3.2.3).
     pub const AUTHENTIC_DATA: u16 = 0x0020;
-    /// CD: the client validates itself (RFC 4035 §3.2.2).
+    /// CD: the client does its own DNSSEC validation (RFC 4035 §3.2.2).
     pub const CHECKING_DISABLED: u16 = 0x0010;
 
     /// Returns whether all of `bits` are set.

@@ -210,7 +210,7 @@ impl Message {
         })
     }
 
-    /// Removes the authority and additional sections.
+    /// Removes the authority and additional sections, keeping only the answer records.
     pub fn keep_answers(&mut self) {
         self.spans.retain(|span| span.section == Section::Answer);
         let last = self.spans.last();
@@ -324,7 +324,7 @@ impl<'a> Record<'a> {
 /// The record positions and EDNS data collected in one pass over a message.
 #[derive(Default)]
 struct RecordScan {
-    /// The records before the OPT, or all if the OPT is last or absent.
+    /// The positions of the records before the OPT record, or of all records if there is no OPT.
     spans: RecordSpans,
     /// Upper bits of the response code.
     extended_rcode: u8,
@@ -469,7 +469,7 @@ fn expand_name(message: &[u8], at: usize) -> Option<Vec<u8>> {
 /// Maximum number of compression pointers followed for one name.
 const MAX_POINTERS: usize = 127;
 
-/// Maximum number of spans to preallocate from the untrusted counts in a header.
+/// Maximum number of record positions to preallocate from the untrusted record counts in a header.
 const MAX_RESERVED_SPANS: usize = 16;
 
 #[cfg(test)]

@@ -125,8 +125,8 @@ pub(crate) fn name_length(octets: &[u8]) -> Option<usize> {
     }
 }
 
-/// The number of octets that are lower-cased at once.
+/// The size of a SIMD register in octets. A name is lower-cased in chunks of this size.
 const REGISTER_LEN: usize = 16;
 
-/// The maximum name length, rounded up to whole registers.
+/// The maximum name length in octets, rounded up to whole 16-octet SIMD registers.
 const BUFFER_LEN: usize = MAX_NAME.next_multiple_of(REGISTER_LEN);

@@ -8,9 +8,9 @@ use crate::{
 /// The response code and flags that the server sets in a response header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResponseHeader {
-    /// The response code. Values above 15 require an OPT record in the query.
+    /// The response code. Values above 15 can be sent only if the query has an OPT record.
     pub rcode: Rcode,
-    /// AA: the data is our own.
+    /// AA: this server is authoritative for the answer.
     pub authoritative: bool,
     /// RA: this server offers recursion.
     pub recursion_available: bool,
@@ -44,9 +44,9 @@ pub struct ResponseWriter<'b> {
     limit: usize,
     /// The octets of `limit` that are reserved for the OPT record.
     reserve: usize,
-    /// Records in each section.
+    /// The number of records written to the answer, authority and additional sections.
     counts: [u16; 3],
-    /// Whether a record was left out.
+    /// Whether a record was omitted because it would exceed the size limit.
     full: bool,
 }
 
@@ -249,9 +249,10 @@ impl<'b> ResponseWriter<'b> {
         out.extend_from_slice(&[0; 8]);
     }
 
-    /// Writes a response that relays an upstream's records unchanged, with the ID, question, RD, CD
-    /// and OPT of this hop. If the records do not fit, their names are compressed; the first record
-    /// that still does not fit is omitted along with all later ones.
+    /// Writes a response that relays an upstream's records unchanged, with the ID, question, RD and
+    /// CD of the client's query and this server's own OPT record. If the records do not fit, their
+    /// names are compressed; the first record that still does not fit is omitted along with all
+    /// later ones.
     pub fn relay(
         out: &mut Vec<u8>,
         query: &Query<'_>,
@@ -270,7 +271,8 @@ impl<'b> ResponseWriter<'b> {
         );
     }
 
-    /// Relays a cached message like `relay`, applying `ttl` to each of its TTLs.
+    /// Writes a response that relays the records of a cached upstream message, applying `ttl` to
+    /// each of their TTLs.
     pub fn relay_cached(
         out: &mut Vec<u8>,
         query: &Query<'_>,
@@ -319,7 +321,8 @@ impl<'b> ResponseWriter<'b> {
     }
 }
 
-/// Relays a message, applying `ttl` to its TTLs if given.
+/// Writes a response that relays the records of an upstream's message, applying `ttl` to their TTLs
+/// if given.
 fn relay_message(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -374,8 +377,8 @@ fn opt_reserve(query: &Query<'_>, edns: &EdnsReply<'_>, room: usize) -> usize {
     }
 }
 
-/// Ends a response: an OPT if the query has one (RFC 6891 §7), and the
-/// counts.
+/// Finishes a response by appending an OPT record if the query has one (RFC 6891 §7), and writing
+/// the header's record counts.
 fn end(
     out: &mut Vec<u8>,
     query: &Query<'_>,
@@ -405,7 +408,7 @@ fn set_truncated(out: &mut [u8]) {
     }
 }
 
-/// Writes the counts of the sections that hold records.
+/// Writes the answer, authority and additional record counts into the message header.
 fn write_counts(out: &mut [u8], counts: [u16; 3]) {
     for (index, count) in counts.into_iter().enumerate() {
         let at = HEADER_LEN - 6 + 2 * index;

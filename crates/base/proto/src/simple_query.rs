@@ -10,8 +10,8 @@
 
 use crate::{EdnsOptions, Flags, HEADER_LEN, NegativeSoa, Qname, ResponseHeader, Rtype};
 
-/// A query with one question of class IN and at most an OPT record, parsed for the fast path. The
-/// lower-case name is stored separately in a `Qname`.
+/// A query with one question of class IN and at most an OPT record, parsed for the UDP fast path,
+/// which bypasses the full query pipeline. The lower-case name is stored separately in a `Qname`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SimpleQuery<'a> {
     /// Message id, to be echoed.
@@ -26,7 +26,7 @@ pub struct SimpleQuery<'a> {
     pub opt: Option<SimpleOpt>,
 }
 
-/// The fields of an OPT record that the fast path needs.
+/// The fields of a query's OPT record that are needed to answer it on the UDP fast path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SimpleOpt {
     /// The largest UDP payload that the client accepts, in octets. The value is not clamped.
@@ -36,8 +36,8 @@ pub struct SimpleOpt {
 }
 
 impl<'a> SimpleQuery<'a> {
-    /// Parses a simple query and stores its name in `qname`. Returns `None` for any other message,
-    /// which may still be a valid query.
+    /// Parses a query with one question of class IN and at most an OPT record, and stores its name
+    /// in `qname`. Returns `None` for any other message, which may still be a valid query.
     #[inline]
     pub fn read(message: &'a [u8], qname: &mut Qname) -> Option<Self> {
         let (header, body) = message.split_first_chunk::<HEADER_LEN>()?;

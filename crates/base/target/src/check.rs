@@ -24,7 +24,7 @@ pub struct HttpCheck {
     pub is_tls: bool,
     /// Whether certificate verification is skipped.
     pub is_insecure: bool,
-    /// The name for `Host` and for TLS.
+    /// The host name sent in the `Host` header and used as the TLS server name.
     pub host: String,
     /// The request path, starting with `/`.
     pub path: String,
@@ -243,7 +243,8 @@ fn host(name: &Name) -> String {
         .to_owned()
 }
 
-/// Reads a status, or a range of them.
+/// Parses an HTTP status code, or a range of them, into inclusive bounds. Returns `None` if the
+/// text is invalid.
 fn status(text: &str) -> Option<(u16, u16)> {
     let (low, high) = text.split_once('-').unwrap_or((text, text));
     let (low, high) = (low.parse().ok()?, high.parse().ok()?);

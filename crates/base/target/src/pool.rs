@@ -15,7 +15,7 @@ use crate::target::{AddressTarget, alias};
 pub struct PoolDefinition {
     /// The names that the pool answers for. The first one identifies the pool.
     pub names: Vec<Name>,
-    /// The targets, by tier.
+    /// The pool's targets in failover order: the primary tier first, then each backup tier.
     pub targets: Vec<PoolTarget>,
     /// The health checks that each target must pass.
     pub checks: Vec<Arc<HealthCheck>>,
@@ -25,23 +25,25 @@ pub struct PoolDefinition {
     pub ttl: u32,
     /// The maximum number of addresses in an answer; `None`, the default, means all.
     pub answer: Option<u8>,
-    /// The number of targets of one address family that must be up for a tier to be used.
-    /// Default 1.
+    /// The number of targets of one address family that must be up for their failover tier to be
+    /// used. Default 1.
     pub min_up: u8,
     /// The answer to give when no target is up.
     pub all_down: AllDownPolicy,
-    /// The percentage of cluster votes that keeps a target up; `None` disables voting. Default 50.
+    /// The percentage of voting cluster members that must see a target up for it to count as up;
+    /// `None` uses only this server's own checks. Default 50.
     pub agree: Option<u8>,
 }
 
-/// One target of a pool.
+/// An address or host name that a pool's names resolve to while it is healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolTarget {
     /// The source of the target's addresses.
     pub source: AddressSource,
-    /// 0 for `target`, and one more for each `backup`.
+    /// The failover tier: 0 for a `target` line, and one more for each `backup` line. Lower tiers
+    /// are preferred.
     pub tier: u8,
-    /// The relative frequency with which the target is listed first.
+    /// The relative frequency with which the target is listed first in DNS answers.
     pub weight: u8,
     /// Whether the operator has disabled the target.
     pub is_off: bool,
@@ -59,9 +61,9 @@ pub enum AddressSource {
 /// The policy for answering when all targets of a pool are down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AllDownPolicy {
-    /// Answer with the whole first tier.
+    /// Answer with all targets of the primary failover tier, although they are down.
     All,
-    /// Answer with the targets that were up last.
+    /// Answer with the targets that were most recently up.
     Last,
     /// Answer with these addresses. The list is empty for `nodata`.
     Fallback(Vec<AddressTarget>),

@@ -25,7 +25,7 @@ pub struct PublicAddresses {
     pub v4: Option<Ipv4Addr>,
     /// The public IPv6 address.
     pub v6: Option<Ipv6Addr>,
-    /// The prefix length of the IPv6 address in bits.
+    /// The length in bits of the network prefix of the public IPv6 address.
     pub prefix: u8,
 }
 

@@ -2,20 +2,24 @@
 
 use std::collections::BTreeMap;
 
-/// One member's health votes: up, down or not yet known for each target. The key is a digest of the
-/// target's pool, checks and address.
+/// One cluster member's health check results, shared as votes: up, down or not yet known for each
+/// pool target. The key is a digest of the target's pool, checks and address.
 pub type HealthBallot = BTreeMap<u64, Option<bool>>;
 
-/// The other cluster members' health votes on this member's targets.
+/// The other cluster members' health check results for this member's pool targets, counted as up
+/// and down votes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerVotes {
-    /// The tally for each target, from the members that do not abstain.
+    /// The other cluster members' up and down votes for each pool target, without those of members
+    /// that abstain.
     others: BTreeMap<u64, VoteTally>,
-    /// Whether this member abstains, because it sees most targets down that the others see up.
+    /// Whether this cluster member abstains from voting on target health, because it sees most
+    /// targets down that the others see up.
     pub abstains: bool,
 }
 
-/// The number of up and down votes on one target.
+/// The number of cluster members whose health checks see one pool target up, and the number that
+/// see it down.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VoteTally {
     /// The number of members that see the target up.
@@ -24,14 +28,17 @@ pub struct VoteTally {
     pub down: u16,
 }
 
-/// Maximum number of votes per member: two addresses for each target that can be configured.
+/// Maximum number of health check results that one cluster member shares: two addresses for each
+/// pool target that can be configured.
 pub const MAX_VOTES: usize = 20_000;
 
-/// The minimum number of targets needed to distinguish a member's broken link from broken targets.
+/// The minimum number of pool targets that most other cluster members must see up before a member
+/// can abstain from health voting. With fewer, its own broken link cannot be told from broken
+/// targets.
 const MIN_TO_ABSTAIN: usize = 4;
 
 impl PeerVotes {
-    /// Counts the ballots of the other members.
+    /// Counts the other cluster members' up and down votes for each pool target in `own`.
     pub fn from_ballots(own: &HealthBallot, others: &[&HealthBallot]) -> Self {
         let all_ballots = [others, &[own]].concat();
         let all = tallies(own, &all_ballots);
@@ -43,8 +50,8 @@ impl PeerVotes {
         }
     }
 
-    /// Returns the votes on a target, including `own`. If this member abstains, its vote is used
-    /// only when there are no others.
+    /// Returns the cluster's up and down votes on a pool target, including this member's health
+    /// check result `own`. If this member abstains, its vote is used only when there are no others.
     pub fn tally(&self, target: u64, own: Option<bool>) -> VoteTally {
         let mut tally = self.others.get(&target).copied().unwrap_or_default();
         if let Some(is_up) = own.filter(|_| !self.abstains || tally == VoteTally::default()) {
@@ -55,7 +62,8 @@ impl PeerVotes {
 }
 
 impl VoteTally {
-    /// Returns whether at least `percent` of the votes are up, or `None` if there are no votes.
+    /// Returns whether at least `percent` of the voting cluster members see the target up, or
+    /// `None` if there are no votes.
     pub fn is_up(self, percent: u8) -> Option<bool> {
         let all = u32::from(self.up) + u32::from(self.down);
         (all > 0).then(|| u32::from(self.up) * 100 >= all * u32::from(percent))
@@ -67,7 +75,8 @@ impl VoteTally {
     }
 }
 
-/// Tallies `ballots` for the targets that appear in `own`.
+/// Counts the up and down votes in `ballots` for each pool target that this cluster member checks,
+/// as listed in `own`.
 fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, VoteTally> {
     let mut tallies: BTreeMap<u64, VoteTally> = BTreeMap::new();
     for (target, vote) in ballots.iter().copied().flatten() {
@@ -78,7 +87,8 @@ fn tallies(own: &HealthBallot, ballots: &[&HealthBallot]) -> BTreeMap<u64, VoteT
     tallies
 }
 
-/// Whether a member sees most of the targets down that most other members see up.
+/// Returns whether a cluster member's health votes are ignored, because it sees most of the targets
+/// down that most other members see up.
 fn abstains(ballot: &HealthBallot, all: &BTreeMap<u64, VoteTally>) -> bool {
     let (mut alive, mut missed) = (0, 0);
     for (target, vote) in ballot {

@@ -8,17 +8,19 @@ use portolan_proto::Name;
 /// The settings for discovering this host's public address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WanSettings {
-    /// The servers to query.
+    /// The STUN or HTTP servers to query for this host's public address.
     pub servers: Vec<WanServer>,
-    /// A local interface that has the public address. It votes like a server.
+    /// The name of a local interface that has the public address. Its address counts toward the
+    /// quorum like one server's answer.
     pub interface: Option<String>,
     /// The time between discovery rounds. Default 5 minutes.
     pub interval: Duration,
     /// The timeout for each server. Default 3 s.
     pub timeout: Duration,
-    /// The number of servers that must agree; `None`, the default, means a majority.
+    /// The number of servers that must report the same public address; `None`, the default, means a
+    /// majority.
     pub quorum: Option<usize>,
-    /// The host part to append to the IPv6 prefix.
+    /// The host part to append to the discovered public IPv6 prefix.
     pub suffix: Option<Ipv6Addr>,
     /// The IPv6 prefix length in bits. Default 64.
     pub prefix: u8,
@@ -35,7 +37,7 @@ pub struct WanServer {
     pub host: String,
     /// The server's port.
     pub port: u16,
-    /// The path, for HTTP.
+    /// The URL path to request from an HTTP or HTTPS server.
     pub path: String,
 }
 
@@ -65,7 +67,8 @@ pub struct InterfaceAddress {
     pub is_routed: bool,
 }
 
-/// A local or published record that should hold the public address, and its sync state.
+/// A DNS record, served locally or published to an external server, that should hold this host's
+/// public address, and whether it does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicRecord {
     /// The owner name.
@@ -78,7 +81,8 @@ pub struct PublicRecord {
     pub ttl: u32,
     /// Whether the record holds `address`.
     pub state: RecordSyncState,
-    /// Whether a publisher has written `address` since it last reported the record.
+    /// Whether `address` has been written to the external DNS server since the record's state was
+    /// last reported.
     pub was_written: bool,
 }
 

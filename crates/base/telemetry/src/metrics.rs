@@ -48,9 +48,9 @@ pub const COREDNS_VERSION: &str = "1.14.7";
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 impl MetricsRegistry {
-    /// Creates the registry and registers the families of the process.
+    /// Creates the registry and registers the metrics about the process itself.
     ///
-    /// This fails only when two families have one name.
+    /// This fails only if two metrics have the same name.
     pub fn new(build: &BuildInfo, dropped: DroppedLineCounter) -> prometheus::Result<Self> {
         let registry = Registry::new();
         registry.register(Box::new(ProcessCollector::new()?))?;

@@ -12,11 +12,12 @@ pub struct Readiness {
     state: Arc<Mutex<ReadinessState>>,
 }
 
-/// One component's hold on the readiness of the server. It starts out held; dropping it removes it.
+/// A latch that keeps the server from reporting ready until one component releases it. Dropping the
+/// latch unregisters the component.
 #[derive(Debug)]
 #[must_use = "a latch that is dropped holds nothing up"]
 pub struct ReadinessLatch {
-    /// The key in [`ReadinessState::latches`].
+    /// The key of this latch in [`ReadinessState::latches`].
     id: u64,
     readiness: Readiness,
 }
@@ -47,7 +48,7 @@ pub enum ReadinessStatus {
 struct ReadinessState {
     monitor: ReadinessMode,
     shutting_down: bool,
-    /// The key of the next latch.
+    /// The ID to assign to the next readiness latch that is registered.
     next_id: u64,
     latches: BTreeMap<u64, LatchState>,
 }

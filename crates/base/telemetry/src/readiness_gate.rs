@@ -18,12 +18,14 @@ pub struct ReadinessGate {
     pub tasks: TaskTracker,
 }
 
-/// The time that an engine may be unreachable before the server reports not ready.
+/// The time that a source of names, such as the Docker Engine, may be unreachable before the server
+/// reports not ready.
 const UNREACHABLE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 impl ReadinessGate {
-    /// Holds readiness back until `loaded` is true. After that, continuous monitoring follows
-    /// `reachable`, which callers fix at true for anything that cannot be lost.
+    /// Keeps the server unready until `loaded` is true. With continuous monitoring, it is unready
+    /// again while `reachable` is false. Callers that have no connection to lose keep `reachable`
+    /// true.
     pub fn hold(
         &self,
         plugin: &'static str,
@@ -40,8 +42,8 @@ impl ReadinessGate {
     }
 }
 
-/// Releases `latch` once `loaded` is true, and holds it again while `reachable` is false. Keeps
-/// running, because a dropped latch no longer affects readiness.
+/// Marks a component as ready through `latch` once `loaded` is true, and as unready while
+/// `reachable` is false. Keeps running, because a dropped latch no longer affects readiness.
 async fn drive_latch(
     mut loaded: watch::Receiver<bool>,
     mut reachable: watch::Receiver<bool>,

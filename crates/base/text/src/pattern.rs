@@ -2,7 +2,8 @@
 //!
 //! Patterns come from the configuration, and the record source fills them in for each container.
 
-/// A parsed name pattern such as `{service}.{project}.example`.
+/// A parsed pattern from which the DNS names of containers are generated, such as
+/// `{service}.{project}.example`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamePattern(pub Vec<PatternSegment>);
 
@@ -31,13 +32,13 @@ pub enum Placeholder {
     /// `{name}`: the name that Traefik uses, which is the service and project, or else the
     /// container's name.
     Name,
-    /// `{node}`: the host.
+    /// `{node}`: the name of the host that runs the container.
     Node,
     /// `{hostname}`: the container's own host name.
     Hostname,
     /// `{alias}`: the container's network aliases.
     Alias,
-    /// `{label:KEY}`: the names in a label.
+    /// `{label:KEY}`: the names listed in the container label `KEY`.
     Label(String),
 }
 

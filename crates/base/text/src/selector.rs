@@ -10,7 +10,7 @@ pub struct LabelSelector(Vec<LabelRequirement>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SelectorError(String);
 
-/// A condition on one label.
+/// One condition of a label selector, such as `k=v` or `k in (a,b)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LabelRequirement {
     key: String,

@@ -27,7 +27,7 @@ use crate::tokens::{RuleLexer, Token};
 /// The host names extracted from a Traefik router rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RouterRule {
-    /// The names, each once, in the order written.
+    /// The host names that the rule matches, without duplicates, in the order written.
     pub names: Vec<Name>,
     /// The host matcher arguments that are not valid host names.
     pub bad_names: Vec<InvalidHostName>,
@@ -63,9 +63,9 @@ struct RuleParser {
     rule: RouterRule,
     /// The names found so far, for removing duplicates.
     seen: HashSet<Name>,
-    /// For each open group, whether its enclosing group is negated.
+    /// For each open parenthesis, whether the expression that encloses it is negated.
     groups: Vec<bool>,
-    /// Whether the current group is negated.
+    /// Whether the current parenthesized expression is negated by `!`.
     negated: bool,
 }
 

@@ -14,7 +14,7 @@ pub struct TsigExchange {
     key: TsigKey,
     /// The running digest for the next MAC: the previous MAC and all unsigned messages since.
     context: hmac::Context,
-    /// Messages without a signature since the last one.
+    /// The number of unsigned response messages since the last signed one.
     unsigned: u32,
     /// Whether the first response has been verified.
     has_begun: bool,
@@ -73,7 +73,7 @@ impl TsigExchange {
         }
     }
 
-    /// Starts the digest for the message that follows `mac`.
+    /// Starts the HMAC for the next message, beginning with the previous message's `mac`.
     fn chained_context(key: &TsigKey, mac: &[u8]) -> hmac::Context {
         let mut context = key.begin(key.algorithm());
         digest_mac(mac, &mut context);

@@ -10,7 +10,7 @@ use crate::record::TsigRdata;
 pub struct RejectedRequest {
     /// The TSIG error, or `None` if the record is malformed.
     error: Option<TsigErrorCode>,
-    /// The TSIG record to respond with, unless the request's record is malformed.
+    /// The TSIG record for the error response, or `None` if the request's TSIG record is malformed.
     record: Option<ErrorTsig>,
 }
 

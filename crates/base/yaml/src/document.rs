@@ -13,7 +13,7 @@ use std::collections::HashSet;
 pub struct YamlDocument<'a> {
     /// The nodes; the first is the root.
     nodes: Vec<YamlNode<'a>>,
-    /// The remaining step budget for lookups.
+    /// The number of steps that map lookups in this document may still take before they fail.
     steps_left: Cell<usize>,
 }
 
@@ -144,7 +144,7 @@ impl<'a> YamlDocument<'a> {
         Ok(())
     }
 
-    /// Deducts one step from the lookup budget.
+    /// Counts one step against the document's limit on lookup steps. Fails if the limit is reached.
     fn spend_step(&self) -> Result<(), TooComplexError> {
         let left = self
             .steps_left

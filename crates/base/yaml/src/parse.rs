@@ -90,7 +90,7 @@ impl<'a> DocumentBuilder<'a> {
         Ok(id)
     }
 
-    /// Makes a node the next part of the innermost list or map.
+    /// Attaches a node to the innermost open list or map, as its next item, key or value.
     fn attach(&mut self, id: NodeId) {
         let Some((parent, key)) = self.open.last_mut() else {
             return;

@@ -89,7 +89,7 @@ impl ForwardError {
         }
     }
 
-    /// Creates the error for a name that no stanza matches.
+    /// Creates the error for a name that no `forward` directive matches.
     pub(crate) fn no_stanza() -> Self {
         Self {
             rcode: Rcode::SERVFAIL,

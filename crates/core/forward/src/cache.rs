@@ -48,7 +48,8 @@ pub struct ResponseCache {
     success: CacheStore,
     /// Negative answers and failures.
     denial: CacheStore,
-    /// The number of flushes so far.
+    /// The number of cache flushes so far, used to avoid caching answers to queries sent before a
+    /// flush.
     generation: AtomicU64,
     metrics: CacheMetrics,
 }
@@ -125,8 +126,8 @@ impl ResponseCache {
         self.success.flush(names) + self.denial.flush(names)
     }
 
-    /// Returns a counter that is incremented before each flush. The answer to a query that was sent
-    /// in one generation must not be cached in the next.
+    /// Returns a counter that is incremented before each cache flush. An answer must not be cached
+    /// if the counter has changed since its query was sent.
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Ordering::SeqCst)
     }
@@ -224,14 +225,16 @@ impl ResponseCache {
         self.config.zones.iter().any(|zone| qname.is_within(zone))
     }
 
-    /// Returns the better of the positive and the negative entry for a question. A denial wins,
-    /// because it is newer than the positive entry, unless `prefer_positive` is set. A failure
-    /// comes last, because it says nothing about the name.
+    /// Returns the better of the positive and the negative cache entry for a question, or `None` if
+    /// neither is usable. A negative answer wins, because it is newer than the positive entry,
+    /// unless `prefer_positive` is set. A cached failure comes last, because it says nothing about
+    /// the name.
     fn find(&self, question: &Question, now: Instant) -> Option<UsableEntry> {
         self.find_by(CacheStore::get, question, now)
     }
 
-    /// Like `find`, but reads each store with `get`.
+    /// Returns the best usable cache entry for a question, as `find` does, but reads the positive
+    /// and the negative store through `get`.
     fn find_by(
         &self,
         get: impl Fn(&CacheStore, &CacheKey) -> Option<Arc<CacheEntry>>,
@@ -268,8 +271,8 @@ impl ResponseCache {
         }
     }
 
-    /// Returns whether an expired entry is still within the stale window. Failures are never served
-    /// stale.
+    /// Returns whether an entry expired recently enough to be served under `serve_stale`. Cached
+    /// failures are never served stale.
     fn may_serve_stale(&self, entry: &CacheEntry, now: Instant) -> bool {
         self.config.serve_stale.as_ref().is_some_and(|stale| {
             entry.kind() != ResponseKind::Failure && entry.time_since_expiry(now) < stale.duration
@@ -335,7 +338,7 @@ impl ResponseCache {
         }
     }
 
-    /// Returns the store that holds entries of this kind.
+    /// Returns the positive or the negative cache store, whichever holds responses of this kind.
     fn store_for(&self, kind: ResponseKind) -> &CacheStore {
         match kind {
             ResponseKind::Success => &self.success,
@@ -380,8 +383,8 @@ impl ResponseCache {
         Some(kind)
     }
 
-    /// Removes the entries that an uncacheable response makes obsolete. They were only served for
-    /// lack of a newer answer (RFC 8767 §4).
+    /// Removes the cached entries for `question` that a newer, uncacheable response makes obsolete.
+    /// They were only served for lack of a newer answer (RFC 8767 §4).
     fn supersede(&self, question: &Question, message: &Message) {
         // A truncated response is retried over TCP, and that result decides.
         if !lifetime::is_refresh(message) || message.flags().has(Flags::TRUNCATED) {
@@ -424,7 +427,7 @@ impl ResponseCache {
         self.store_for(entry.kind()).insert(&key, entry);
     }
 
-    /// Returns whether there is a denial that is fresh or may be served stale.
+    /// Returns whether a negative answer is cached for `key` that is fresh or may be served stale.
     fn is_denied(&self, key: &CacheKey, now: Instant) -> bool {
         self.denial.get(key).is_some_and(|known| {
             known.kind() == ResponseKind::Denial
@@ -549,7 +552,8 @@ impl TtlAdjustment {
     }
 }
 
-/// Returns whether the upstream may have answered before finishing DNSSEC validation.
+/// Returns whether a response may have skipped DNSSEC validation: the query has the CD bit set, and
+/// the response lacks the AD bit.
 fn is_unverified(question: &Question, message: &Message) -> bool {
     question.checking_disabled && !message.flags().has(Flags::AUTHENTIC_DATA)
 }

@@ -15,7 +15,7 @@ pub enum AllowFrom {
     Any,
     /// Clients within these networks.
     Networks(Vec<IpNet>),
-    /// Clients within these networks, in addition to the default local clients.
+    /// Clients within these networks, in addition to this host and its local networks.
     Local(Vec<IpNet>),
 }
 

@@ -8,16 +8,16 @@ use portolan_proto::{Name, Rcode};
 
 use crate::clients::AllowFrom;
 
-/// Maximum number of upstreams in one stanza.
+/// Maximum number of upstreams in one `forward` directive.
 pub const MAX_UPSTREAMS: usize = 15;
 
-/// The order in which a stanza tries its upstreams.
+/// The order in which a `forward` directive tries its upstreams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SelectionPolicy {
     /// A new random order for each query.
     #[default]
     Random,
-    /// Each query starts one upstream further than the previous query.
+    /// Each query starts with the upstream after the one that the previous query started with.
     RoundRobin,
     /// The configured order.
     Sequential,
@@ -66,27 +66,27 @@ pub struct ForwardConfig {
     pub doh_method: DohMethod,
     /// The settings for probing a failed upstream.
     pub health_check: HealthCheckConfig,
-    /// Maximum number of concurrent queries in this stanza; 0 leaves only the process-wide limit.
-    /// Default: 0.
+    /// Maximum number of concurrent queries through this `forward` directive; 0 leaves only the
+    /// process-wide limit. Default: 0.
     pub max_concurrent: usize,
     /// Whether special-use names are forwarded like other names. Default: false.
     pub forward_special_names: bool,
-    /// The response codes that make a query fall through to the next stanza.
+    /// The response codes that make a query fall through to the next `forward` directive.
     pub next: Vec<Rcode>,
-    /// Whether a NODATA response also makes a query fall through to the next stanza. Default:
-    /// false.
+    /// Whether a NODATA response also makes a query fall through to the next `forward` directive.
+    /// Default: false.
     pub next_on_nodata: bool,
     /// Whether to return SERVFAIL immediately when all upstreams are down, instead of trying them.
     /// Default: false.
     pub failfast_all_unhealthy_upstreams: bool,
-    /// Extra response codes that make the stanza try another upstream first, as it does for
-    /// SERVFAIL, REFUSED and the like. Default: none.
+    /// Extra response codes after which another upstream is tried, as after SERVFAIL, REFUSED and
+    /// the like. Default: none.
     pub failover: Vec<Rcode>,
     /// The local address to send from. Default: chosen by the system.
     pub source_address: Option<IpAddr>,
     /// The servers that resolve the host names of upstreams. Default: those of the system.
     pub resolver: Vec<SocketAddr>,
-    /// The clients that may use the stanza. Default: those on local networks.
+    /// The clients that may use this `forward` directive. Default: those on local networks.
     pub allow_from: Option<AllowFrom>,
 }
 
@@ -95,7 +95,8 @@ pub struct ForwardConfig {
 pub enum UpstreamConfig {
     /// An IP address and port.
     Addr(SocketAddr),
-    /// An IPv6 address with a zone (RFC 4007 §11), which is looked up when the stanza is built.
+    /// An IPv6 address with a scope zone (RFC 4007 §11). The zone's interface is looked up when the
+    /// `forward` directive is set up.
     Scoped {
         /// The address, usually link-local.
         address: Ipv6Addr,

@@ -29,7 +29,8 @@ pub struct ForwardContext {
     pub token: CancellationToken,
     /// The metric families of forwarding and caching.
     pub families: ForwardFamilies,
-    /// The runtime for background tasks, regardless of which thread starts them.
+    /// The tokio runtime for background tasks, regardless of which thread starts them. `None` if
+    /// the context was created outside a runtime.
     runtime: Option<Handle>,
     /// One permit for each query that waits for upstreams.
     pub(crate) in_flight: Arc<Semaphore>,

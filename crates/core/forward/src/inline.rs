@@ -43,8 +43,8 @@ use crate::{ForwardAnswer, Question, Resolver};
 /// each query.
 #[derive(Debug)]
 pub struct InlineForwarder<T> {
-    /// Watches some of the sockets. `None` if no epoll instance could be created, in which case the
-    /// query runtime forwards everything.
+    /// The epoll instance that watches some of the upstream sockets. `None` if it could not be
+    /// created, in which case async tasks forward all queries.
     epoll: Option<Epoll>,
     /// All open sockets. A socket's key is also its epoll token.
     sockets: Slab<InlineSocket>,
@@ -75,7 +75,8 @@ pub trait InlineRequest {
     fn question(&self) -> Option<Question>;
 }
 
-/// The result with which an `InlineForwarder` returns a query to its caller.
+/// The result of forwarding a query on a UDP worker thread: an answer, or a query that an async
+/// task has to finish.
 #[derive(Debug)]
 pub enum InlineOutcome {
     /// The upstream sent a final answer.
@@ -85,7 +86,7 @@ pub enum InlineOutcome {
         /// The time at which the answer was read.
         at: std::time::Instant,
     },
-    /// The query has to continue in the query runtime.
+    /// The response was late or not final, so an async task has to continue the query.
     Unfinished(Box<UnfinishedQuery>),
 }
 
@@ -100,7 +101,7 @@ struct PendingQuery<T> {
     id: u16,
     /// The time at which the query was sent.
     started: Instant,
-    /// The upstream's count of refused queries when this one was sent.
+    /// The number of datagrams that the upstream had refused (ICMP) when this query was sent.
     refusals: u64,
 }
 
@@ -215,7 +216,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         self.flush_metrics();
     }
 
-    /// Hands all pending queries over to the query runtime.
+    /// Passes every pending query to `each` as unfinished, so that async tasks can continue them.
     pub fn hand_over_all(&mut self, mut each: impl FnMut(T, InlineOutcome)) {
         for index in 0..self.upstreams.len() {
             self.hand_over_sent(index, &mut each);
@@ -263,8 +264,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         })
     }
 
-    /// Sends the query in the buffer, from an idle socket or a new one. Returns
-    /// the key of the socket.
+    /// Sends the query in the send buffer to `upstream`, from an idle socket or a new one. Returns
+    /// the slab key of the socket, or `None` if the query could not be sent.
     fn send(&mut self, index: usize, upstream: &Arc<Upstream>, now: Instant) -> Option<usize> {
         let state = self.upstreams.get_mut(index)?;
         if state.invalidations != upstream.transports.invalidations() {
@@ -313,7 +314,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         None
     }
 
-    /// Opens a socket to `upstream` and returns its key.
+    /// Opens a socket to `upstream` and returns its slab key, or `None` if that fails.
     fn open(&mut self, upstream: &Upstream) -> Option<usize> {
         // Without an epoll, the socket could not be watched.
         self.epoll.as_ref()?;
@@ -410,7 +411,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         each(pending.item, InlineOutcome::Answer { answer, at });
     }
 
-    /// Hands over the queries whose response is late.
+    /// Passes the queries whose response is late to `each`, so that async tasks can continue them.
     fn hand_over_late(&mut self, now: Instant, each: &mut impl FnMut(T, InlineOutcome)) {
         for index in 0..self.upstreams.len() {
             while let Some(state) = self.upstreams.get_mut(index)
@@ -421,7 +422,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Hands over all pending queries to one upstream.
+    /// Passes all queries that wait for the upstream at `index` to `each`, so that async tasks can
+    /// continue them.
     fn hand_over_sent(&mut self, index: usize, each: &mut impl FnMut(T, InlineOutcome)) {
         while let Some(state) = self.upstreams.get_mut(index)
             && let Some(sent) = state.pop_waiting(&self.sockets)
@@ -430,7 +432,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Hands a query over to the query runtime, with its socket and anything already read from it.
+    /// Gives up a pending query so that an async task can continue it, with its socket and anything
+    /// already read from that socket.
     fn hand_over(
         &mut self,
         key: usize,
@@ -477,8 +480,8 @@ impl<T: InlineRequest> Default for InlineForwarder<T> {
     }
 }
 
-/// Maximum number of pending queries per forwarder. Further queries go to the query runtime, which
-/// has per-client limits.
+/// Maximum number of pending queries that one UDP worker thread forwards itself. Further queries
+/// run as async tasks, which have per-client limits.
 const MAX_PENDING: usize = 256;
 
 const RECEIVE_BUFFER_SIZE: usize = 4096;

@@ -43,7 +43,7 @@ struct ForwardCollectors {
     hedges: IntCounterVec,
     /// Queries caught in a forwarding loop.
     loops: IntCounterVec,
-    /// Copies under the names that older dashboards use.
+    /// Duplicates of some metrics under the names that older CoreDNS dashboards use.
     legacy: LegacyFamilies,
     cache: CacheFamilies,
 }
@@ -62,13 +62,13 @@ struct LegacyFamilies {
 /// The metric handles of one upstream.
 #[derive(Debug)]
 pub(crate) struct UpstreamMetrics {
-    /// The families, for creating the series of a response code on first use.
+    /// The metric families, for creating the series of a response code on first use.
     families: ForwardFamilies,
     /// The upstream as `address:port`.
     to: Arc<str>,
     /// Queries sent.
     requests: IntCounter,
-    /// Failed probes, under the current and the legacy name.
+    /// The counters of failed health probes, under the current and the legacy metric name.
     health_failures: [IntCounter; 2],
     /// Exchanges on a reused connection.
     connection_hits: IntCounter,
@@ -99,7 +99,7 @@ pub(crate) struct HandshakeMetrics {
 #[derive(Debug)]
 struct AnswerMetrics {
     responses: IntCounter,
-    /// Response times, under the current and the legacy name.
+    /// The histograms of response times, under the current and the legacy metric name.
     durations: [Histogram; 2],
 }
 
@@ -420,7 +420,7 @@ fn histogram(
     register_family(registry, HistogramVec::new(options, labels)?)
 }
 
-/// Value of the label `proxy_name`.
+/// The value of the metric label `proxy_name`.
 const PROXY: &str = "forward";
 
 #[cfg(test)]

@@ -104,7 +104,7 @@ impl UpstreamOutage {
     }
 }
 
-/// Builds the problem that all upstreams of a zone fail.
+/// Builds the problem report for a zone whose upstreams all fail.
 pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
     let (title, consequence) = match zone.is_root() {
         true => (
@@ -128,7 +128,7 @@ pub(crate) fn no_upstream(zone: &Name, outages: &[UpstreamOutage]) -> Problem {
     within(problem, std::slice::from_ref(zone))
 }
 
-/// Builds the problem that one of several upstreams fails.
+/// Builds the problem report for one failing upstream among several.
 pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
     let title = format!("{} does not answer.", short(&outage.upstream));
     new(UPSTREAM_FAILS, &outage.upstream, title)
@@ -139,7 +139,8 @@ pub(crate) fn upstream_fails(outage: &UpstreamOutage) -> Problem {
         .with_remedy(&outage.remedy)
 }
 
-/// Builds the problem that an upstream responds over UDP, but TCP connections to it fail.
+/// Builds the problem report for an upstream that responds over UDP, but to which TCP connections
+/// fail.
 pub(crate) fn upstream_tcp_fails(address: &str, cause: &ExchangeErrorKind) -> Problem {
     let title = format!("Cannot connect to {} over TCP.", short(address));
     new(UPSTREAM_TCP_FAILS, address, title)
@@ -153,7 +154,7 @@ pub(crate) fn upstream_tcp_fails(address: &str, cause: &ExchangeErrorKind) -> Pr
         ))
 }
 
-/// Builds the problem that the host name of an upstream has no address yet.
+/// Builds the problem report for an upstream whose host name has no address yet.
 pub(crate) fn upstream_unresolved(outage: &UpstreamOutage) -> Problem {
     let title = format!("The upstream {} does not resolve.", short(&outage.upstream));
     new(UPSTREAM_UNRESOLVED, &outage.upstream, title)
@@ -164,7 +165,7 @@ pub(crate) fn upstream_unresolved(outage: &UpstreamOutage) -> Problem {
         .with_remedy(&outage.remedy)
 }
 
-/// Builds the problem that a file of upstreams is missing, unreadable or empty.
+/// Builds the problem report for a resolv.conf file that is missing, unreadable or empty.
 pub(crate) fn bad_upstream_file(outage: &UpstreamOutage, has_upstreams: bool) -> Problem {
     let title = format!("{} {}.", outage.upstream, outage.symptom);
     let consequence = match has_upstreams {
@@ -176,7 +177,7 @@ pub(crate) fn bad_upstream_file(outage: &UpstreamOutage, has_upstreams: bool) ->
         .with_remedy(&outage.remedy)
 }
 
-/// Builds the problem that a `nameserver` line cannot be used.
+/// Builds the problem report for a `nameserver` line that cannot be used.
 pub(crate) fn bad_upstream_line(path: &Path, line: usize, server: &str) -> Problem {
     let location = format!("{}:{line}", path.display());
     new(
@@ -190,7 +191,7 @@ pub(crate) fn bad_upstream_line(path: &Path, line: usize, server: &str) -> Probl
     .with_remedy("Write an IP address without a port, or remove the line.")
 }
 
-/// Builds the problem that an upstream forwards queries back to this server.
+/// Builds the problem report for an upstream that forwards queries back to this server.
 pub(crate) fn forwarding_loop(address: &str) -> Problem {
     new(
         LOOP,
@@ -201,7 +202,7 @@ pub(crate) fn forwarding_loop(address: &str) -> Problem {
     .with_remedy(loop_remedy(address))
 }
 
-/// Builds the problem that this host cannot open a socket to an upstream.
+/// Builds the problem report for an upstream to which this host cannot open a socket.
 pub(crate) fn no_sockets(address: &str, cause: &ExchangeErrorKind) -> Problem {
     let remedy = match cause {
         ExchangeErrorKind::Io(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
@@ -222,8 +223,8 @@ pub(crate) fn no_sockets(address: &str, cause: &ExchangeErrorKind) -> Problem {
     .with_remedy(remedy)
 }
 
-/// Builds the problem that clients outside `allow_from` were refused. `line` would admit `client`,
-/// the most recent of them.
+/// Builds the problem report for clients that were refused because they are outside `allow_from`.
+/// `line` is the configuration line that would admit `client`, the most recent of them.
 pub(crate) fn clients_refused(
     zones: &[Name],
     are_all: bool,
@@ -250,7 +251,8 @@ pub(crate) fn clients_refused(
         ))
 }
 
-/// Limits a problem to the zone of its `forward`, if there is only one.
+/// Marks a problem report as affecting one zone, if `zones` contains exactly one and it is not the
+/// root.
 pub(crate) fn within(problem: Problem, zones: &[Name]) -> Problem {
     match zones {
         [zone] if !zone.is_root() => problem.with_zone(zone),

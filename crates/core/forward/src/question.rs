@@ -102,7 +102,8 @@ impl Question {
         self.options = (!passed.is_empty()).then(|| passed.into());
     }
 
-    /// Creates a question of our own, over UDP, with RD set and no other flag.
+    /// Creates a question that originates from this server, with UDP as its transport, RD set and
+    /// no other flag.
     pub fn new(name: &Name, qtype: Rtype, qclass: Class) -> Self {
         let mut question = Self {
             qname: Qname::from(name),

@@ -29,7 +29,7 @@ use crate::{
 /// Call [`Self::cached`] first, and [`Self::resolve`] on a miss. Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct Resolver {
-    /// The cache and the stanzas, shared with clones and with running refreshes.
+    /// The cache and the `forward` directives, shared with clones and with running cache refreshes.
     fetcher: Arc<UpstreamFetcher>,
 }
 
@@ -81,12 +81,12 @@ impl Resolver {
         }
     }
 
-    /// Returns the stanzas, in order.
+    /// Returns the server block's `forward` directives, in the order in which they are tried.
     pub fn stanzas(&self) -> &[Arc<ForwardStanza>] {
         &self.fetcher.stanzas
     }
 
-    /// Returns whether a stanza matches `qname`.
+    /// Returns whether any `forward` directive matches `qname`.
     pub fn claims(&self, qname: &Qname) -> bool {
         self.fetcher.matching_stanza(qname, 0).is_some()
     }
@@ -168,9 +168,10 @@ impl Resolver {
         Ok(cache.stale_answer(&entry))
     }
 
-    /// Prepares a query for an inline forwarder after a miss in [`Self::immediate_answer`]. Returns
-    /// `None`, leaving it to [`Self::resolve`], unless the case is simple: no identical query is in
-    /// flight, there is no stale answer to fall back on, and the upstream is healthy.
+    /// Prepares a query that a UDP worker thread forwards itself after a miss in
+    /// [`Self::immediate_answer`]. Returns `None`, leaving it to [`Self::resolve`], unless the case
+    /// is simple: no identical query is in flight, there is no stale answer to fall back on, and
+    /// the upstream is healthy.
     pub(crate) fn begin_inline(
         &self,
         question: &Question,

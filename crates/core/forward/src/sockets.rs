@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The registry of one context's open upstream UDP sockets. Clones share it.
+/// The registry of the open upstream UDP sockets of one `ForwardContext`. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SocketRegistry {
     /// The local address and port of each socket.
@@ -17,13 +17,14 @@ pub(crate) struct SocketRegistry {
     budget: SocketBudget,
 }
 
-/// The process-wide limit on open upstream UDP sockets up to which idle ones are kept for reuse.
-/// Clones share the count. By default none is kept.
+/// A process-wide budget for upstream UDP sockets: idle sockets are kept for reuse only while the
+/// number of open ones is within it. Clones share the count. By default no idle socket is kept.
 #[derive(Clone, Debug, Default)]
 pub struct SocketBudget {
-    /// The number of open sockets up to which idle ones are kept.
+    /// The limit on open sockets beyond which idle sockets are closed instead of kept.
     max_open: usize,
-    /// The number of open sockets at which file descriptors count as scarce.
+    /// The number of open sockets at which file descriptors count as scarce, or `None` if they
+    /// never do.
     scarce_from: Option<usize>,
     /// The number of open sockets.
     open: Arc<AtomicUsize>,

@@ -57,11 +57,12 @@ pub struct ForwardStanza {
     settings: Arc<UpstreamSettings>,
     /// The zones of the server block.
     zones: Arc<[Name]>,
-    /// The zones that the stanza forwards: its own, narrowed to those of the block.
+    /// The zones that this `forward` directive forwards: its `FROM` zone, narrowed to the zones of
+    /// the server block.
     scope: Vec<Name>,
     /// The current addresses of the configured host names and files.
     origins: ArcSwap<Vec<SourceAddresses>>,
-    /// The host names and files that yield no address.
+    /// The configured upstream host names and resolv.conf files that currently yield no address.
     unavailable: ArcSwap<Vec<UpstreamOutage>>,
     /// The clients that were refused recently.
     refusals: Mutex<RefusedClients>,
@@ -78,16 +79,17 @@ pub struct ForwardStanza {
     _cancel_on_drop: DropGuard,
 }
 
-/// A stanza's answer, and whether the query falls through to the next stanza.
+/// The answer from one `forward` directive, and whether the query falls through to the next one.
 #[derive(Debug)]
 pub(crate) struct StanzaAnswer {
     pub(crate) answer: ForwardAnswer,
-    /// Whether the `next` settings pass the query on to the following stanza.
+    /// Whether the `next` or `next_on_nodata` property passes the query on to the following
+    /// `forward` directive.
     pub(crate) next: bool,
 }
 
-/// The first attempt of a query that an inline forwarder sends, with the plan for any further
-/// attempts.
+/// The first attempt of a query that a UDP worker thread sends upstream itself, with the plan for
+/// any further attempts.
 #[derive(Debug)]
 pub(crate) struct FirstAttempt {
     stanza: Arc<ForwardStanza>,
@@ -181,7 +183,7 @@ impl ForwardStanza {
         Ok(UnstartedStanza { forward, origins })
     }
 
-    /// Returns whether this stanza forwards queries for `qname`.
+    /// Returns whether this `forward` directive handles queries for `qname`.
     pub fn claims(&self, qname: &Qname) -> bool {
         let excepted = || {
             // A zone that is in both lists is forwarded.
@@ -215,7 +217,7 @@ impl ForwardStanza {
         Arc::clone(if is_for_all { upstreams.all() } else { about })
     }
 
-    /// Returns whether `client` may use this stanza.
+    /// Returns whether `client` may use this `forward` directive.
     pub fn allows(&self, client: IpAddr) -> bool {
         self.clients.contains(client)
     }
@@ -259,9 +261,9 @@ impl ForwardStanza {
         race.await
     }
 
-    /// Plans the first attempt for an inline forwarder. Returns `None` if the query needs the
-    /// general path, for example because no upstream is healthy or the answer may fall through to
-    /// another stanza.
+    /// Plans the first attempt of a query that a UDP worker thread sends upstream itself. Returns
+    /// `None` if the query needs an async task, for example because no upstream is healthy or the
+    /// answer may fall through to another `forward` directive.
     pub(crate) fn first_attempt(
         self: &Arc<Self>,
         question: &Question,
@@ -297,8 +299,8 @@ impl ForwardStanza {
         })
     }
 
-    /// Continues an attempt that an inline forwarder started, until the deadline. `late` caches an
-    /// answer that arrives after it.
+    /// Continues an upstream attempt that a UDP worker thread started, until the deadline. `late`
+    /// caches an answer that arrives after the deadline.
     pub(crate) async fn resume(
         question: &Arc<Question>,
         first: FirstAttempt,
@@ -319,8 +321,8 @@ impl ForwardStanza {
         race.await.map(|exchange| exchange.answer)
     }
 
-    /// Queries the upstreams according to `plan`. `resumed` is the first attempt, if an inline
-    /// forwarder has already started it.
+    /// Queries the upstreams according to `plan`. `resumed` is the first attempt, if a UDP worker
+    /// thread has already started it.
     async fn race(
         &self,
         question: &Arc<Question>,
@@ -422,12 +424,12 @@ impl ForwardStanza {
             .collect()
     }
 
-    /// Returns whether any answers can fall through to the next stanza.
+    /// Returns whether any answers can fall through to the next `forward` directive.
     fn may_fall_through(&self) -> bool {
         !self.config.next.is_empty() || self.config.next_on_nodata
     }
 
-    /// Returns whether this answer falls through to the next stanza.
+    /// Returns whether this answer makes the query fall through to the next `forward` directive.
     fn falls_through(&self, message: &Message) -> bool {
         let rcode = message.rcode();
         let nodata = || {
@@ -447,8 +449,8 @@ impl FirstAttempt {
         upstream.expect("a plan is one of these upstreams")
     }
 
-    /// Returns when the response to a query sent `at` that time is overdue, which is after
-    /// [`MAX_INLINE_WAIT`] at the latest.
+    /// Returns the time at which the response to a query sent at time `at` is overdue: at most
+    /// [`MAX_INLINE_WAIT`] later.
     pub(crate) fn due(&self, at: Instant) -> Instant {
         let is_repeat = is_repeat(1, self.upstreams.len());
         let timer = HedgeTimer::new(
@@ -491,7 +493,8 @@ impl Drop for ConcurrencyGuard<'_> {
     }
 }
 
-/// The longest time that an inline forwarder waits for a response before it hands the query over.
+/// The longest time that a UDP worker thread waits for an upstream's response before it leaves the
+/// query to an async task.
 const MAX_INLINE_WAIT: Duration = Duration::from_millis(250);
 
 /// Collects the health and round-trip time of each upstream, for planning.
@@ -527,11 +530,12 @@ fn upstreams(
         .collect()
 }
 
-/// Maximum number of zones in a scope. The scope only identifies a stanza in problem reports, so a
-/// few are enough.
+/// Maximum number of forwarded zones that are recorded for a `forward` directive. They only
+/// identify it in problem reports, so a few are enough.
 const MAX_SCOPE: usize = 64;
 
-/// Returns the zones that are within both those of a stanza and those of its block.
+/// Returns the intersection of a `forward` directive's zone `from` with the zones of its server
+/// `block`.
 fn scope(from: &Name, block: &[Name]) -> Vec<Name> {
     let inner = block.iter().filter(|zone| zone.is_within(from));
     match block.iter().any(|zone| from.is_within(zone)) || inner.clone().next().is_none() {

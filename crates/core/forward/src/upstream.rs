@@ -36,7 +36,8 @@ use crate::upstream::transports::{SendOptions, UpstreamTransports};
 use crate::upstream::udp::StartedExchange;
 use crate::{ForwardContext, Question, Transport};
 
-/// The timeout for a control query.
+/// The timeout for a control query, which tests a failing upstream with a question that it should
+/// be able to answer.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An upstream server: its transports, health and failure history.
@@ -45,7 +46,7 @@ pub(crate) struct Upstream {
     pub(crate) transports: UpstreamTransports,
     /// The address and port, as text.
     label: Arc<str>,
-    /// The settings that all upstreams of the stanza share.
+    /// The settings that all upstreams of the `forward` directive share.
     settings: Arc<UpstreamSettings>,
     /// The health state and the probe schedule.
     health: SharedHealth,
@@ -53,7 +54,7 @@ pub(crate) struct Upstream {
     failure: Arc<Notify>,
     /// Notified when the upstream refuses a datagram (ICMP).
     refusal: Notify,
-    /// The number of datagrams that the upstream has refused.
+    /// The number of datagrams that the upstream has refused (ICMP unreachable).
     refusals: AtomicU64,
     /// The failures that health checks do not detect, such as error responses and loops.
     pub(crate) evidence: SharedFailureEvidence,
@@ -190,15 +191,16 @@ impl Upstream {
         }
     }
 
-    /// Records a response that an inline forwarder received and counts in its own metrics.
-    /// Post-processes the message as `udp::exchange` and [`UpstreamTransports::exchange`] do.
+    /// Records a response that a UDP worker thread received directly and counts in its thread-local
+    /// metrics. Post-processes the message as `udp::exchange` and [`UpstreamTransports::exchange`]
+    /// do.
     pub(crate) fn on_inline_response(self: &Arc<Self>, message: &mut Message, elapsed: Duration) {
         self.transports.receive(message);
         self.on_response(message, Transport::Udp, elapsed);
     }
 
-    /// Sends an internal query, such as a control query, and waits for the response until
-    /// `deadline`. The result does not affect the upstream's health.
+    /// Sends a query on this server's own behalf, for example to test the upstream, and waits for
+    /// the response until `deadline`. The result does not affect the upstream's health.
     pub(crate) async fn query(
         &self,
         question: &Question,
@@ -220,8 +222,9 @@ impl Upstream {
         self.query(question, deadline).await.is_ok()
     }
 
-    /// Sends control queries if they are due, to learn whether error responses are the fault of
-    /// the upstream or of the names. `max_fails 0` turns them off, as it does probes.
+    /// Sends control queries, which a working upstream can answer, if they are due. They show
+    /// whether error responses are the fault of the upstream or of the queried names. `max_fails 0`
+    /// turns them off, as it does probes.
     pub(crate) async fn control(&self) {
         if self.settings.max_fails == 0
             || !self.evidence.with(|it| it.begin_control(Instant::now()))
@@ -272,7 +275,7 @@ impl Upstream {
         self.refusal.notified().await;
     }
 
-    /// Returns the number of datagrams that the upstream has refused.
+    /// Returns the number of datagrams that the upstream has refused (ICMP unreachable).
     pub(crate) fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }
@@ -343,7 +346,7 @@ impl Upstream {
     }
 }
 
-/// Probes an upstream until it responds, is removed, or the stanza ends. A notification on
+/// Probes an upstream until it responds, it is removed, or `token` is cancelled. A notification on
 /// `failure` may bring the next probe forward.
 async fn probe_loop(upstream: Weak<Upstream>, failure: Arc<Notify>, token: CancellationToken) {
     loop {

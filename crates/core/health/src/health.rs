@@ -16,7 +16,8 @@ use portolan_target::CheckTiming;
 pub struct ProbeHealth {
     /// Whether the address is up, or `None` if that is not yet known.
     pub is_up: Option<bool>,
-    /// The number of failures since the last run of `rise` successes.
+    /// The number of failed probes since the address last passed the configured number (`rise`) of
+    /// probes in a row.
     failures: u8,
     /// The number of consecutive successes.
     successes: u8,

@@ -6,13 +6,13 @@ use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntCounterVec, Opt
 
 /// The Prometheus metrics of health check probes.
 pub(crate) struct ProbeMetrics {
-    /// `portolan_checks_total`
+    /// The number of probes by kind and result, exported as `portolan_checks_total`.
     results: IntCounterVec,
-    /// `portolan_check_seconds`
+    /// The duration of probes, exported as `portolan_check_seconds`.
     seconds: Histogram,
-    /// `portolan_check_late_total`
+    /// The number of probes that started late, exported as `portolan_check_late_total`.
     pub(crate) late: IntCounter,
-    /// `portolan_check_last_timestamp_seconds`
+    /// The Unix time of the latest probe, exported as `portolan_check_last_timestamp_seconds`.
     last: Gauge,
 }
 

@@ -47,8 +47,8 @@ impl HealthProbe {
         self.lock().1.clone()
     }
 
-    /// Records a result, where `None` is a success. Returns whether the state changed or started or
-    /// stopped transitioning.
+    /// Records a probe result, where `None` is a success. Returns whether the address changed
+    /// between up and down, or recent results began or ceased to contradict that state.
     pub(crate) fn record_result(&self, failure: Option<String>) -> bool {
         let (health, cause) = &mut *self.lock();
         let before = (health.is_up, health.is_transitioning());

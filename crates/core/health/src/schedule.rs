@@ -28,7 +28,7 @@ pub(crate) struct ProbeSchedule {
     sequence: u64,
 }
 
-/// Maximum gap between the first probes of two addresses.
+/// Maximum time between the initial probes of two newly added addresses.
 const MAX_FIRST_GAP: Duration = Duration::from_millis(2);
 
 /// The number of references that the schedule itself holds to a probe.

@@ -27,8 +27,8 @@ pub(crate) enum ProbeError {
     NoResources,
 }
 
-/// The time that a TCP connection must stay open. Docker's userland proxy accepts connections even
-/// if the container is not listening, and then closes them.
+/// The time for which a TCP connection must stay open to pass a health check. Docker's userland
+/// proxy accepts connections even if the container is not listening, and then closes them.
 const HOLD_TIME: Duration = Duration::from_millis(100);
 
 /// Maximum number of bytes read from a target.

@@ -32,15 +32,16 @@ pub struct BlockComponents {
     pub view: ViewConditions,
     /// Filters that allow, deny or rewrite a query before any stage sees it.
     pub query_filters: Vec<Arc<dyn QueryFilter>>,
-    /// Stages that run before the local layers.
+    /// The query handlers that run before the lookup in the local record table.
     pub early_stages: Vec<Arc<dyn Stage>>,
-    /// The local layers (`hosts`, `docker-cluster`, `traefik-externals`), in lookup order.
+    /// The record table layers (`hosts`, `docker-cluster`, `traefik-externals`), in lookup order.
     pub local: Vec<LocalLayer>,
-    /// Stages that serve zones. They run after `hosts` and before the other local layers.
+    /// The query handlers that serve authoritative zones. They run after `hosts` and before the
+    /// other record table layers.
     pub zones: Vec<Arc<dyn Stage>>,
     /// The resolver for `cache` and `forward`, if the block forwards.
     pub resolver: Option<Resolver>,
-    /// Stages that run last, for queries that are not forwarded.
+    /// The query handlers that run last, for queries that are not forwarded.
     pub late_stages: Vec<Arc<dyn Stage>>,
     /// Filters that modify responses before they are sent.
     pub response_filters: Vec<Arc<dyn ResponseFilter>>,
@@ -52,7 +53,8 @@ pub struct BlockComponents {
     pub query_timeout: Option<Duration>,
     /// The handler of incoming NOTIFY messages, if any.
     pub notify_handler: Option<Arc<dyn NotifyHandler>>,
-    /// The initial loading progress of the sources of the local layers.
+    /// The initial loading progress of the block's record sources, such as containers and hosts
+    /// files.
     pub startup: StartupProgress,
     /// The logging and metrics hooks.
     pub hooks: BlockHooks,
@@ -65,8 +67,8 @@ pub(crate) type ZoneRoutes = [(Name, Arc<RuntimeBlock>)];
 #[derive(Debug)]
 pub struct RuntimeBlock {
     parts: BlockComponents,
-    /// Whether a simple query may go straight to the local layers and the upstreams, skipping all
-    /// other components.
+    /// Whether a simple query may go straight to the local record table and the upstreams, skipping
+    /// all other components of the block.
     allows_fast_path: bool,
     /// Predicates for the names that must not take the fast path.
     fast_path_exceptions: Vec<fn(&Qname) -> bool>,
@@ -91,7 +93,7 @@ pub struct BlockHooks {
     pub errors: Option<Arc<dyn ErrorLog>>,
     /// The metrics of the `prometheus` directive.
     pub metrics: Option<Arc<BlockMetrics>>,
-    /// The hit and miss counters of the local-source directives.
+    /// The hit and miss counters of the directives that answer from the local record table.
     pub lookups: Option<Arc<dyn LookupLog>>,
     /// The tracker of clients that `forward` refused.
     pub refused_clients: Arc<RefusedClientLog>,
@@ -176,13 +178,14 @@ impl RuntimeBlock {
         &self.parts.local
     }
 
-    /// Returns the networks used to select answers by client address, if any local layer has them.
+    /// Returns the networks used to select answers by client address, if any of the block's record
+    /// table layers has them.
     pub(crate) fn networks(&self) -> Option<&ClientNetworks> {
         let mut layers = self.parts.local.iter();
         layers.find_map(|layer| layer.networks.as_ref())
     }
 
-    /// Returns the zone stages, which run after `hosts`.
+    /// Returns the query handlers that serve authoritative zones, which run after `hosts`.
     pub(crate) fn zones(&self) -> &[Arc<dyn Stage>] {
         &self.parts.zones
     }
@@ -263,7 +266,8 @@ impl RuntimeBlock {
         &self.passed_options
     }
 
-    /// Returns whether the block contains any stage, local layer or resolver that can answer.
+    /// Returns whether the server block contains anything that can answer a query: a stage, a
+    /// record table layer or a resolver.
     pub(crate) fn has_handler(&self) -> bool {
         let BlockComponents {
             early_stages,
@@ -351,8 +355,8 @@ impl RuntimeBlock {
         found.map(|(_, block)| Arc::clone(block))
     }
 
-    /// Returns whether the listener routes queries for a name to this block, for at least some
-    /// clients. The view of another block may or may not match, so it takes no name away.
+    /// Returns whether the listener routes queries for a name to this server block, for at least
+    /// some clients. Other blocks that have a view are ignored, since their view may not match.
     pub fn is_routed(&self, name: &Name, qtype: Rtype) -> bool {
         // The routing is gone only while a reload replaces it.
         let Some(routes) = self.listener_routes.get().and_then(Weak::upgrade) else {

@@ -49,11 +49,11 @@ pub(crate) struct FastPathContext<'a> {
 #[derive(Default)]
 pub(crate) struct ParsedBatch<'m, 's> {
     queries: [Option<SimpleQuery<'m>>; MAX_PARSED_BATCH],
-    /// The table entries for each query's name.
+    /// The record table entries for each query's name.
     entries: [NameEntries<'s>; MAX_PARSED_BATCH],
 }
 
-/// One parsed query of a batch, with the table entries for its name.
+/// One parsed query of a batch, with the record table entries for its name.
 #[derive(Clone, Copy)]
 pub(crate) struct ParsedQuery<'r, 'm, 's> {
     query: &'r SimpleQuery<'m>,
@@ -66,9 +66,11 @@ pub(crate) struct ParsedQuery<'r, 'm, 's> {
 pub(crate) enum FastPathResult<'b> {
     /// A response was written and counted in the metrics.
     Response,
-    /// The query must be forwarded by this block. The local miss has been counted.
+    /// The query must be forwarded to the upstreams of this server block. The miss in the local
+    /// record table has been counted in the metrics.
     Upstreams(&'b Arc<RuntimeBlock>),
-    /// The query must take the general path. Nothing has been counted.
+    /// The query must go through the full query pipeline instead of the fast path. Nothing has been
+    /// counted in the metrics.
     Fallback,
 }
 

@@ -19,11 +19,12 @@ use crate::local::networks::is_address_type;
 pub struct LocalLayer {
     /// The ID of the layer in the record table.
     pub layer: LayerId,
-    /// The directive that the layer belongs to, for metrics and logs.
+    /// The name of the directive that fills this record table layer, for metrics and logs.
     pub plugin: &'static str,
-    /// The zones whose names are looked up in the layer.
+    /// The zones whose names are looked up in this record table layer.
     pub zones: Vec<Name>,
-    /// The unknown names that fall through to the next stage.
+    /// The unknown names that fall through to the next query handler; `None` without a
+    /// `fallthrough` property.
     pub fallthrough: Option<Fallthrough>,
     /// Whether queries for a known name also fall through if their type is not A, AAAA or PTR.
     /// HTTPS and SVCB queries do so only in the `hosts` layer.
@@ -33,31 +34,33 @@ pub struct LocalLayer {
     /// Whether this is the layer of the `hosts` directive. As in CoreDNS, it handles PTR queries
     /// regardless of `zones`, and unknown PTR names fall through regardless of `fallthrough`.
     pub is_hosts: bool,
-    /// Whether the layer's names are derived automatically from the objects that they name. Such a
-    /// layer is the last one, and its names take precedence over wildcards of other layers (RFC
-    /// 4592 §2.2.1).
+    /// Whether the names in this record table layer are generated automatically from the objects
+    /// that they name. Such a layer is looked up last, and its names take precedence over wildcards
+    /// of other layers (RFC 4592 §2.2.1).
     pub is_derived: bool,
     /// The negative-caching TTL, in seconds.
     pub negative_ttl: u32,
-    /// If set, each client gets only the addresses in its own network among these.
+    /// The networks by which answers are filtered: each client gets only the addresses in the
+    /// network that it belongs to. `None` disables filtering.
     pub networks: Option<ClientNetworks>,
 }
 
-/// The result of looking up a question in the local layers.
+/// The result of looking up a question in a server block's record table layers.
 #[derive(Debug)]
 pub(crate) enum LocalLookup<'a> {
     /// The name was found, possibly at the start of a CNAME chain.
     Known {
-        /// The layer that contains the queried name.
+        /// The record table layer that contains the queried name.
         layer: &'a LocalLayer,
         /// The CNAME records that were followed, in order.
         chain: Vec<RrsetRef<'a>>,
         /// The result for the last name of the chain.
         end: ChainEnd<'a>,
     },
-    /// The name was not found, and a layer without fallthrough determines the response.
+    /// The name was not found, and a record table layer without fallthrough determines the
+    /// response.
     Unknown {
-        /// The layer that determines the response.
+        /// The record table layer that determines the response.
         layer: &'a LocalLayer,
         /// Whether the name exists nevertheless, because there are names below it (RFC 8020) or
         /// because a layer has other types for it and fell through.
@@ -84,7 +87,8 @@ pub(crate) enum ChainEnd<'a> {
 }
 
 impl LocalLookup<'_> {
-    /// Returns the directive whose layer contains the name, if any.
+    /// Returns the name of the directive whose records contain the queried name, or `None` if it
+    /// was not found.
     pub(crate) fn plugin(&self) -> Option<&'static str> {
         match self {
             Self::Known { layer, .. } => Some(layer.plugin),
@@ -99,13 +103,13 @@ pub(crate) fn is_covered(fallthrough: Option<&Fallthrough>, qname: &Qname) -> bo
 }
 
 impl LocalLayer {
-    /// Returns whether this layer is consulted for the question.
+    /// Returns whether this record table layer is consulted for the question.
     pub(crate) fn serves(&self, qname: &Qname, qtype: Rtype) -> bool {
         self.zones.iter().any(|zone| qname.is_within(zone)) || self.is_hosts && qtype == Rtype::PTR
     }
 
-    /// Returns whether every client gets the whole of `set`, so that no selection by network is
-    /// needed.
+    /// Returns whether every client gets all records of the RRset `set`, so that no selection by
+    /// network is needed.
     #[inline]
     pub(crate) fn serves_whole_set(&self, set: RrsetRef<'_>) -> bool {
         self.networks.is_none() || set.len() == 1
@@ -150,9 +154,9 @@ impl LocalLayer {
     }
 }
 
-/// Looks up a question in the local layers. The first layer that contains the name answers. If none
-/// does, the first layer without fallthrough determines the response. `find` returns the table
-/// entries for `qname` and is called at most once.
+/// Looks up a question in a server block's record table layers. The first layer that contains the
+/// name answers. If none does, the first layer without fallthrough determines the response. `find`
+/// returns the table entries for `qname` and is called at most once.
 pub(crate) fn look_up<'a>(
     layers: &'a [LocalLayer],
     snapshot: &'a TableSnapshot,
@@ -220,8 +224,8 @@ pub(crate) fn look_up<'a>(
     }
 }
 
-/// Returns whether to skip `layer` because it has at most a wildcard for a name that the derived
-/// layer contains exactly.
+/// Returns whether to skip the record table layer `layer`, because it has at most a wildcard for a
+/// name that the layer of automatically generated names contains exactly.
 #[inline]
 fn yields_to_derived(layers: &[LocalLayer], layer: &LocalLayer, entries: NameEntries<'_>) -> bool {
     let derived = layers.last().filter(|last| last.is_derived);
@@ -283,7 +287,7 @@ fn is_unknown(found: &LayerLookup<'_>) -> bool {
     matches!(found, LayerLookup::Unknown | LayerLookup::EmptyNonTerminal)
 }
 
-/// Follows a CNAME through the layers of one snapshot.
+/// Follows a CNAME chain through the layers of one record table snapshot.
 pub(crate) fn chase<'a>(
     layers: &[LocalLayer],
     snapshot: &'a TableSnapshot,

@@ -59,7 +59,7 @@ pub struct Families {
 /// The metric handles of one server block on one listener.
 #[derive(Debug)]
 pub struct BlockMetrics {
-    /// The families from which further handles are created on demand.
+    /// The server's metric families, from which further metric handles are created on demand.
     families: Families,
     /// Values of the labels `server`, `zone` and `view`.
     labels: [String; 3],
@@ -68,10 +68,10 @@ pub struct BlockMetrics {
     sizes: [OnceLock<(IntHistogram, IntHistogram)>; Transport::COUNT],
     /// Queries with the DO bit set.
     dnssec_ok: IntCounter,
-    /// Requests by transport, family and type.
+    /// The request counters by transport, address family and record type.
     requests: [OnceLock<IntCounter>; 2 * Transport::COUNT * TYPE_COUNT],
-    /// Responses by code and directive, in the order in which they were first
-    /// needed.
+    /// The response counters by response code and answering directive, in the order in which they
+    /// were first needed.
     responses: [OnceLock<ResponseCounter>; MAX_CACHED_COUNTERS],
 }
 
@@ -91,8 +91,8 @@ const TYPE_NAMES: [&str; TYPE_COUNT] = [
 
 pub(crate) const TYPE_COUNT: usize = 20;
 
-/// The number of cached response counters per block. Further pairs of response code and directive
-/// are looked up in the family each time.
+/// The number of cached response counters per server block. Further pairs of response code and
+/// directive are looked up in the Prometheus metric family each time.
 const MAX_CACHED_COUNTERS: usize = 16;
 
 /// The buckets for message sizes, in octets.
@@ -119,11 +119,11 @@ static DURATION_SCALE: HistogramScale = HistogramScale {
 };
 
 impl Families {
-    /// Creates the families and registers them with `registry`.
+    /// Creates the server's metric families and registers them with `registry`.
     ///
     /// # Errors
     ///
-    /// If one of the names is already registered.
+    /// If one of the metric names is already registered.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let block = ["server", "zone", "view"];
         let sized = ["server", "zone", "view", "proto"];
@@ -233,8 +233,8 @@ impl Families {
         registry.register(Box::new(self.send_errors.clone()))
     }
 
-    /// Creates the metric handles of a block, and one request series so that the metric exists from
-    /// the start. `view` is the name of the block's view, or empty.
+    /// Creates the metric handles of a server block, and one request series so that the metric
+    /// exists from the start. `view` is the name of the block's view, or empty.
     pub fn block(&self, server: &str, zone: &str, view: &str) -> Arc<BlockMetrics> {
         let labels = [server, zone, view].map(str::to_owned);
         let values = [server, zone, view];
@@ -282,7 +282,7 @@ impl BlockMetrics {
         self.dnssec_ok.inc_by(count);
     }
 
-    /// Counts a query without a response.
+    /// Counts a query that the directive `plugin` dropped without a response.
     pub(crate) fn count_dropped(&self, plugin: &str) {
         let [server, zone, _] = &self.labels;
         self.families

@@ -35,7 +35,7 @@ pub(crate) mod writer;
 
 pub(crate) use follow_up::follow_up_after_upstream;
 
-/// A query with the block and server state that process it, and the buffers for its result.
+/// A query with the server block and server state that process it, and the buffers for its result.
 pub(crate) struct QueryContext<'a> {
     pub(crate) shared: &'a ServerState,
     /// The snapshot of the record table, shared by all queries of a batch.
@@ -45,11 +45,12 @@ pub(crate) struct QueryContext<'a> {
     pub(crate) received: &'a ReceivedMessage<'a>,
     /// The buffer for the response.
     pub(crate) out: &'a mut Vec<u8>,
-    /// The buffer for the question of a cache miss, which the caller may forward inline.
+    /// Receives the question if it misses the cache, so that the caller can forward it upstream on
+    /// its own thread.
     pub(crate) missed: &'a mut Option<Question>,
 }
 
-/// The state of a query after it has run through a block.
+/// The state of a query after it has run through a server block: finished or waiting.
 #[derive(Debug)]
 pub(crate) enum QueryProgress {
     /// The query is finished, and any response is in the buffer.
@@ -62,12 +63,12 @@ pub(crate) enum QueryProgress {
 struct RewriteChain {
     /// The rewritten query message.
     message: Vec<u8>,
-    /// The rewriters that convert its response back, in the order in which the rewrites were
-    /// applied.
+    /// The rewriters that convert the response back into one for the client's query, in the order
+    /// in which the rewrites were applied.
     reverts: Vec<Arc<dyn ResponseRewriter>>,
 }
 
-/// Runs a query through a block, as far as possible without waiting.
+/// Runs a query through its server block, as far as possible without waiting.
 pub(crate) fn run(mut context: QueryContext<'_>) -> QueryProgress {
     let block = context.block;
     if block.query_filters().is_empty() && !block.changes_responses() {

@@ -55,7 +55,7 @@ pub struct Server {
 pub struct PreparedListeners {
     /// The sockets of the new listeners.
     opened: BTreeMap<ListenAddr, ListenerSockets>,
-    /// The routing of every listener, new or existing.
+    /// The routes from zones to server blocks for every listener, new or existing.
     routings: BTreeMap<ListenAddr, ListenerRouting>,
 }
 
@@ -179,8 +179,8 @@ impl Server {
         ))
     }
 
-    /// Completes a trace by querying the upstreams that it ends at, as for a real client. Returns
-    /// `None` if the task fails.
+    /// Completes a trace that stopped before forwarding, by querying the upstreams as for a real
+    /// client. Returns `None` if the task fails.
     pub async fn resolve(&self, trace: QueryTrace) -> Option<QueryTrace> {
         self.queries.run_untracked(trace.resolve()).await
     }

@@ -50,19 +50,20 @@ pub struct TraceRequest {
 pub struct QueryTrace {
     /// The listener that the query was traced at.
     pub listener: ListenAddr,
-    /// The closest zone; `None` if there is no server block for the name.
+    /// The zone of the server block that best matches the name; `None` if no server block matches.
     pub zone: Option<Name>,
     /// The server block that handles the query, if any.
     pub block: Option<Arc<RuntimeBlock>>,
-    /// The name that the stages see, which query filters may have rewritten.
+    /// The name that is looked up, after any rewriting by query filters.
     pub effective_name: Name,
-    /// The type that the stages finally see.
+    /// The record type that is looked up, after any rewriting by query filters.
     pub effective_type: Rtype,
     /// The results of the query filters and stages, in the order in which they ran.
     pub steps: Vec<TraceStep>,
-    /// The result of the local layers, whether or not the query reaches them.
+    /// The result of looking the name up in the record table, whether or not the query gets that
+    /// far.
     pub local: LocalTrace,
-    /// The directive that decides; empty if none does.
+    /// The directive that answers, refuses or drops the query; empty if none does.
     pub plugin: &'static str,
     /// The result that the client gets.
     pub result: TraceResult,
@@ -78,7 +79,8 @@ pub struct QueryTrace {
     pub stanza: Option<usize>,
     /// Whether `forward` refuses the client because of `allow_from`.
     pub is_client_refused: bool,
-    /// The query, while it waits for upstreams, and where its failure is recorded.
+    /// The pending query and the recorder for its forwarding error, if the trace stopped before
+    /// querying the upstreams.
     pending: Option<(Box<PendingQuery>, TraceRecorder)>,
 }
 
@@ -102,7 +104,7 @@ impl QueryTrace {
         }
     }
 
-    /// Completes the trace by querying the upstreams, if it ended at them.
+    /// Completes the trace by querying the upstreams, if the response depends on them.
     pub(crate) async fn resolve(mut self) -> Self {
         let Some((pending, recorder)) = self.pending.take() else {
             return self;
@@ -117,7 +119,7 @@ impl QueryTrace {
     }
 }
 
-/// Traces a query at a listener, first over UDP and over TCP if that is truncated.
+/// Traces a query at a listener over UDP, and again over TCP if the response is truncated.
 pub(crate) fn trace(
     table: &Arc<RecordTable>,
     routing: &ListenerRouting,
@@ -241,8 +243,8 @@ impl QueryTrace {
         self.is_special = outcome.kind == OutcomeKind::Cached;
     }
 
-    /// Records a pending query. It ends at the upstreams, unless the real cache has an answer for
-    /// it.
+    /// Records a pending query in the trace. The result is that upstreams are needed, unless the
+    /// server's real cache has an answer.
     fn record_pending(
         &mut self,
         pending: Box<PendingQuery>,

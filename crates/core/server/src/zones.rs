@@ -26,10 +26,11 @@ use crate::{
 pub struct ZoneStage {
     /// The directive that the zones belong to.
     plugin: &'static str,
-    /// The filter that selects among the addresses of pools.
+    /// The filter that chooses which addresses of a health-checked `pool` are answered, if any.
     selector: Option<Arc<dyn ResponseFilter>>,
     zones: ServedZones,
-    /// For each zone apex, the nonexistent names that fall through.
+    /// For each zone apex, the nonexistent names that are passed to the next stage instead of
+    /// getting NXDOMAIN.
     fallthrough: Vec<(Name, Option<Fallthrough>)>,
     /// The resources for online signing, if any zone is signed here.
     signing: Option<ZoneSigning>,
@@ -42,7 +43,8 @@ pub struct ZoneStage {
 pub struct ZoneSigning {
     /// The queue of the signing thread.
     pub queue: SigningQueue,
-    /// The networks by which the block selects addresses for clients, if it does.
+    /// The networks used to answer each client with the addresses in its own network, or `None` if
+    /// the server block does not do that.
     pub networks: Option<ClientNetworks>,
     /// Counts RRsets whose signatures were cached.
     pub hits: IntCounter,
@@ -84,7 +86,8 @@ impl ZoneStage {
         Self { signing, ..self }
     }
 
-    /// Returns whether the name that `reply` denies falls through to the next stage.
+    /// Returns whether a query with the negative response `reply` is passed on to the next stage
+    /// instead.
     fn falls_through(&self, reply: &DecodedReply, request: &DnsRequest<'_>) -> bool {
         // A negative response contains the SOA of its zone (RFC 2308 §3).
         let mut records = reply.records.iter();
@@ -94,7 +97,7 @@ impl ZoneStage {
         found.is_some_and(|(_, fallthrough)| is_covered(fallthrough.as_ref(), &request.query.qname))
     }
 
-    /// Sets the filter that selects among the addresses of pools.
+    /// Sets the filter that chooses which addresses of a health-checked `pool` are answered.
     #[must_use]
     pub fn with_selector(self, selector: Option<Arc<dyn ResponseFilter>>) -> Self {
         Self { selector, ..self }

@@ -36,9 +36,10 @@ pub struct TableBuilder {
     table: Arc<RecordTable>,
     /// The snapshot published last.
     current: Arc<TableSnapshot>,
-    /// The next snapshot, except for its layers.
+    /// The next snapshot under construction. Its per-layer lookup parameters are added when it is
+    /// published.
     draft: TableSnapshot,
-    /// The shards of `draft` that were written since `current`.
+    /// The numbers of the shards in `draft` that were modified since `current` was published.
     written: BTreeSet<u16>,
     /// Replaced snapshots that a reader still held, oldest first. They are kept here so that no
     /// query has to free a large snapshot.
@@ -70,7 +71,7 @@ impl TableBuilder {
         }
     }
 
-    /// Adds a layer, or updates the options of an existing one.
+    /// Adds a layer to the record table, or updates the options of an existing one.
     pub fn add_layer(&mut self, id: LayerId, options: LayerOptions) {
         self.layers
             .entry(id)
@@ -78,7 +79,7 @@ impl TableBuilder {
             .or_insert_with(|| LayerState::new(options));
     }
 
-    /// Removes a layer and all its rows.
+    /// Removes a layer and all its records from the table.
     pub fn remove_layer(&mut self, id: LayerId) {
         let nothing = |source| (source, PackedRows::default());
         let gone = self.sources.of_layer(id).into_iter().map(nothing);
@@ -87,9 +88,9 @@ impl TableBuilder {
         self.layers.remove(&id);
     }
 
-    /// Replaces all rows of a source. The change becomes visible when it is published.
+    /// Replaces all records of a source. The change becomes visible when it is published.
     ///
-    /// Returns `false` and drops the change if the layer does not exist, so that late updates
+    /// Returns `false` and drops the change if its table layer does not exist, so that late updates
     /// cannot bring back a removed layer.
     pub fn apply(&mut self, change: SourceChange) -> bool {
         let is_known = self.layers.contains_key(&change.layer);
@@ -152,7 +153,7 @@ impl TableBuilder {
         RowListing::new(self.draft.draft(), self.sources.all())
     }
 
-    /// Returns the claims to a name in all layers.
+    /// Returns the records of a name in all table layers, each with the source that provides it.
     pub(crate) fn claims(&self, name: &Name) -> RowClaims<'_> {
         let hash_slot = self.draft.hash_slot(name.as_wire());
         let shard = self.draft.shard(hash_slot.shard);
@@ -164,8 +165,8 @@ impl TableBuilder {
         self.sources.source(number)
     }
 
-    /// Returns all rows of a name as of the last publish, by layer and value. A wildcard's rows are
-    /// listed under the wildcard's own name.
+    /// Returns all records of a name as of the last publish, with their sources, sorted by table
+    /// layer and value. A wildcard's records are listed under the wildcard's own name.
     pub fn explain(&self, name: &Name) -> Vec<RowExplanation> {
         explain(&self.claims(name), |number| self.source(number))
     }

@@ -90,7 +90,7 @@ impl NameChangeLog {
             .collect()
     }
 
-    /// Returns the last `count` changes to names that `evicted` accepts, newest first.
+    /// Returns the last `count` changes to names that `is_wanted` accepts, newest first.
     pub fn last_matching(
         &self,
         count: usize,

@@ -7,12 +7,12 @@ use portolan_proto::Name;
 
 use crate::{LayerId, RecordSource};
 
-/// The addition or removal of a name in one layer.
+/// The addition or removal of a name in one layer of the record table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameChange {
     /// The name that was added or removed.
     pub name: Name,
-    /// The layer that changed.
+    /// The record table layer in which the name was added or removed.
     pub layer: LayerId,
     /// The source that added the name, or that last provided it.
     pub source: RecordSource,

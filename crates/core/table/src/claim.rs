@@ -13,24 +13,24 @@ use crate::row::{DOWN, STANDBY, seconds};
 use crate::row_type::RowType;
 use crate::shard::{EntryKind, EntrySlice, Provenance, ShardView};
 
-/// One row of a name together with the source that asserts it. Claims are ordered by layer and
-/// value.
+/// One record of a name together with the source that provides it, also called a claim. Claims are
+/// ordered by table layer and value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowClaim<'a> {
     pub(crate) layer: LayerId,
     pub(crate) kind: RowType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
-    /// Number of the source.
+    /// The source's number in the `SourceRegistry`.
     pub(crate) source: u32,
-    /// The TTL from the source, including the standby and down flags.
+    /// The TTL from the source, with the standby and down flags in its two highest bits.
     pub(crate) ttl: u32,
 }
 
-/// The claims to one owner name, which are usually few.
+/// The records of one owner name, each with its source. There are usually few.
 pub(crate) type RowClaims<'a> = SmallVec<[RowClaim<'a>; 4]>;
 
-/// The priority of a row. Only an owner's rows with the best rank are served.
+/// The priority of a record. Of a name's records, only those with the best priority are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowPriority {
     /// A normal row.
@@ -39,7 +39,7 @@ pub(crate) enum RowPriority {
     Down,
     /// The row's container is not running.
     Standby,
-    /// The row only makes its name exist.
+    /// The record is never served, and only keeps its name in existence.
     Placeholder,
 }
 
@@ -67,12 +67,12 @@ impl<'a> RowClaim<'a> {
         }
     }
 
-    /// Returns the TTL without its flags.
+    /// Returns the TTL in seconds, without the standby and down flag bits.
     pub(crate) fn seconds(&self) -> u32 {
         seconds(self.ttl)
     }
 
-    /// Appends the encoded claim to `out`.
+    /// Appends the encoded record and its source number to `out`.
     fn write_to(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.layer.0.to_le_bytes());
         out.push(self.kind.octet());
@@ -82,7 +82,7 @@ impl<'a> RowClaim<'a> {
         out.extend_from_slice(self.value);
     }
 
-    /// Decodes the first claim and returns it with the remaining octets.
+    /// Decodes the first record with its source, and returns it with the remaining octets.
     fn split(octets: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let (fixed, rest) = octets.split_first_chunk::<12>()?;
         let [l0, l1, kind, s0, s1, s2, s3, t0, t1, t2, t3, length] = *fixed;
@@ -98,7 +98,8 @@ impl<'a> RowClaim<'a> {
     }
 }
 
-/// Returns the claims to the record at index `at`, sorted by layer and value.
+/// Returns the records of the name at index `at` of the shard, each with its source, sorted by
+/// table layer and value.
 pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> RowClaims<'_> {
     match shard.provenance(at) {
         Provenance::NoSource => RowClaims::new(),
@@ -115,7 +116,7 @@ pub(crate) fn claims_at(shard: ShardView<'_>, at: usize) -> RowClaims<'_> {
     }
 }
 
-/// Derives the claims of a sole source from the RRsets in `run`.
+/// Returns the records of the RRsets in `run`, all attributed to `source`, the name's only source.
 fn implied_claims(run: EntrySlice<'_>, source: u32) -> RowClaims<'_> {
     run.of_kind(EntryKind::Own)
         .filter_map(|entry| Some((RowType::from_rtype(entry.rrset.rtype())?, entry)))
@@ -131,8 +132,9 @@ fn implied_claims(run: EntrySlice<'_>, source: u32) -> RowClaims<'_> {
         .collect()
 }
 
-/// Encodes a record's sorted claims in the most compact form. Returns the provenance and the chunk,
-/// which is empty unless rows are stored individually.
+/// Encodes which sources provide a name's records, in the most compact form. `claims` must be
+/// sorted. Returns the provenance and the encoded claims, which are empty unless the source is
+/// stored for each record.
 pub(crate) fn encode_provenance(claims: &[RowClaim<'_>], entries: &[u8]) -> (Provenance, Vec<u8>) {
     let Some(first) = claims.first() else {
         return (Provenance::NoSource, Vec::new());
@@ -149,7 +151,8 @@ pub(crate) fn encode_provenance(claims: &[RowClaim<'_>], entries: &[u8]) -> (Pro
     (Provenance::PerRow, chunk)
 }
 
-/// Converts the rows of one owner, each paired with its source number, to sorted claims.
+/// Converts the records of one owner name, each paired with its source number, to a sorted
+/// `RowClaims` list.
 pub(crate) fn claims_of<'a>(
     rows: impl Iterator<Item = (u32, PackedRow<'a>)>,
     layer: LayerId,

@@ -9,7 +9,7 @@ use crate::RecordSource;
 /// users think of them as addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameCounts {
-    /// The number of distinct names across all sources and layers.
+    /// The number of distinct names across all sources and table layers.
     pub names: usize,
     /// The number of names by origin. A name is counted once for each source that provides it.
     pub origins: BTreeMap<SourceGroup, usize>,

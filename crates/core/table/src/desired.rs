@@ -13,14 +13,15 @@ use crate::RecordSource;
 pub struct DesiredRecord {
     /// The owner name to publish.
     pub name: Name,
-    /// The addresses or the CNAME target. An unspecified address next to an address of the other
-    /// family means that the addresses of its own family are unknown.
+    /// The addresses or the CNAME target. `0.0.0.0` next to an IPv6 address means that the IPv4
+    /// addresses are unknown, and `::` next to an IPv4 address means the same for IPv6.
     pub data: Vec<Rdata>,
     /// The TTL in seconds, if the source sets one.
     pub ttl: Option<u32>,
     /// Whether Cloudflare should proxy the name, or `None` if the source does not specify it.
     pub proxied: Option<bool>,
-    /// Properties that only a webhook understands, if the source gives any.
+    /// The external-dns `providerSpecific` properties for webhook providers, if the source gives
+    /// any.
     pub provider_specific: Option<Arc<ProviderSpecific>>,
     /// The names of the publishers that should publish this record. An empty list means all
     /// publishers.
@@ -42,11 +43,11 @@ pub const MAX_PROPERTY_LENGTH: usize = 1_024;
 /// earliest variant win.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Precedence {
-    /// A label requests publishing explicitly.
+    /// A label on the source, such as a container label, explicitly requests publishing.
     Labelled,
-    /// All names are published, and this name is spelled out in the source.
+    /// Publishing is enabled for all names, and the source states this name literally.
     Explicit,
-    /// All names are published, and this name was generated from a pattern.
+    /// Publishing is enabled for all names, and this name was generated from a pattern.
     Derived,
 }
 

@@ -13,25 +13,26 @@ use crate::desired::DesiredBySource;
 /// Clones share the channels.
 #[derive(Clone, Debug, Default)]
 pub struct PublisherElection {
-    /// The jobs that this server can run, written by its publishers.
+    /// The publishing jobs that this server can run, written by its publishers.
     pub offers: watch::Sender<JobOffers>,
     /// The state of the other members, written by the cluster.
     pub others: watch::Sender<PeerPublishState>,
 }
 
-/// The jobs that a member's publishers can run, and whether each can reach its provider. The key is
-/// a digest of the job's name, provider, address, zones and owner.
+/// The publishing jobs that a cluster member can run, and whether each can reach its DNS provider.
+/// The key is a digest of the job's name, provider, address, zones and owner.
 pub type JobOffers = BTreeMap<u64, bool>;
 
 /// The cluster state that publishers need: the other members' desired records and the leader of
 /// each job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerPublishState {
-    /// The desired records of each other member.
+    /// The records that each other cluster member wants published.
     pub wanted: Vec<Arc<DesiredBySource>>,
     /// The zones in which other members' desired records are accepted; empty means all.
     pub zones: Vec<Name>,
-    /// The leader of each job that this server offers, once it is known.
+    /// The cluster member elected to run each publishing job that this server offers, once it is
+    /// known.
     pub leaders: BTreeMap<u64, JobLeader>,
     /// The reason that the desired records may be incomplete. While it is set, no name may be
     /// deleted.
@@ -41,8 +42,8 @@ pub struct PeerPublishState {
 /// The cluster member that is elected to run a publishing job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobLeader {
-    /// This member.
+    /// This server runs the publishing job.
     ThisMember,
-    /// The member with this name.
+    /// The cluster member with this name runs the publishing job.
     OtherMember(String),
 }

@@ -9,30 +9,30 @@ use crate::{LayerId, RecordSource};
 /// One row of a name, with its source and whether it is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowExplanation {
-    /// Layer of the source.
+    /// The record table layer that the source belongs to.
     pub layer: LayerId,
-    /// The source that asserts the row.
+    /// The source that provides the record.
     pub source: RecordSource,
     /// The row's type and value.
     pub rdata: Rdata,
     /// The TTL from the source, in seconds.
     pub ttl: u32,
-    /// The reason that the row is not served, if any. Shadowing by an earlier layer is not reported
-    /// here, because the caller determines the order of layers.
+    /// The reason that the record is not served, or `None` if it is. Shadowing by an earlier table
+    /// layer is not reported here, because the caller determines the order of layers.
     pub hidden: Option<HiddenReason>,
 }
 
-/// The reason that a row is hidden, that is, not part of any RRset.
+/// The reason that a stored record is not served in any RRset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum HiddenReason {
-    /// The row is a CNAME, and the name has other data in the same layer.
+    /// The record is a CNAME, and the name has other data in the same table layer.
     CnameBesideOtherData,
-    /// The name has several CNAMEs, and only the smallest is served.
+    /// The name has several CNAMEs, and only the one whose target sorts first is served.
     SeveralCnames,
     /// The RRset already contains [`MAX_VALUES`](crate::MAX_VALUES) smaller values.
     RrsetFull,
-    /// The row is on standby, and another source provides the name.
+    /// The record is only a fallback (standby), and another source provides the name.
     Standby,
     /// The row fails its health check, and the name has a healthy address.
     Down,

@@ -21,15 +21,15 @@ use tokio::sync::Notify;
 
 use crate::{RecordRow, RecordSource, SourceChange};
 
-/// The current rows of one layer's local sources, with change subscriptions. Clones share the
-/// state.
+/// The current records of this server's own sources in one table layer, with subscriptions to their
+/// changes. Clones share the state.
 ///
-/// Rows from other cluster members are ignored, because they came from a subscriber and must not be
-/// sent back.
+/// Records from other cluster members are ignored, because they came from a subscriber and must not
+/// be sent back.
 #[derive(Clone, Debug, Default)]
 pub struct SourceFeed(Arc<Mutex<FeedState>>);
 
-/// A subscription to the changes of a feed. Dropping it unsubscribes.
+/// A subscription to the record changes of a `SourceFeed`. Dropping it unsubscribes.
 #[derive(Debug)]
 pub struct FeedSubscription {
     feed: SourceFeed,
@@ -51,8 +51,8 @@ struct FeedState {
 /// The changes that one subscriber has not yet taken.
 #[derive(Debug)]
 struct PendingChanges {
-    /// The changed sources, and whether the subscriber already has rows of each. A source that it
-    /// has never seen is dropped when it is withdrawn.
+    /// The changed sources, each with whether the subscriber already has records from it. A source
+    /// that the subscriber has never seen is removed from this map when it is withdrawn.
     sources: BTreeMap<RecordSource, bool>,
     /// Wakes the subscriber when there are changes.
     changed: Arc<Notify>,
@@ -75,8 +75,8 @@ impl SourceFeed {
         }
     }
 
-    /// Adds a subscription, for which all current sources are pending. `changed` is notified of
-    /// each later change.
+    /// Adds a subscription, which starts with all current sources marked as changed. `changed` is
+    /// notified of each later change.
     pub fn subscribe(&self, changed: Arc<Notify>) -> FeedSubscription {
         let mut state = self.lock();
         let sources = state.rows.keys().map(|source| (source.clone(), false));

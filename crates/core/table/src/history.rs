@@ -13,13 +13,13 @@ use portolan_proto::Name;
 
 use crate::wire;
 
-/// The number of removed names that one layer remembers.
+/// The number of removed names that one record table layer remembers.
 const MAX_NAMES: usize = 32_768;
 
-/// The number of parent domains, and of removed wildcards, that one layer remembers.
+/// The number of parent domains, and of removed wildcards, that one record table layer remembers.
 const MAX_DOMAINS: usize = 2_048;
 
-/// The number of fingerprints in a bucket, which fills one cache line.
+/// The number of name fingerprints in a hash bucket, which fills one cache line.
 const WAYS: usize = 16;
 
 /// The recently removed names of one layer, and the parents of its names. All names are in
@@ -42,12 +42,13 @@ pub struct NameHistory {
 #[derive(Default)]
 struct RecentNameSet<const N: usize> {
     hasher: RandomState,
-    /// Each bucket is ordered newest first. Zero marks a free slot.
+    /// The hash buckets of name fingerprints, each ordered newest first. Zero marks a free slot.
     buckets: OnceLock<Box<[[AtomicU32; WAYS]]>>,
 }
 
 impl NameHistory {
-    /// Returns whether the layer has recently lost this name, or a wildcard that covered it.
+    /// Returns whether this name, or a wildcard that covered it, was recently removed from the
+    /// table layer.
     #[inline]
     pub fn was_local(&self, name: &[u8]) -> bool {
         let wildcards = &self.removed_wildcards;
@@ -55,7 +56,8 @@ impl NameHistory {
             || !wildcards.is_empty() && wire::ancestors(name).any(|it| wildcards.contains(it))
     }
 
-    /// Returns whether this name is a sibling or the parent of a current or recent name.
+    /// Returns whether this name is a sibling or the parent of a name that is, or recently was, in
+    /// the table layer.
     #[inline]
     pub fn is_next_to_local(&self, name: &[u8]) -> bool {
         wire::parent(name).is_some_and(|parent| self.parents.contains(parent))

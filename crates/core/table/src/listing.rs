@@ -9,13 +9,14 @@ use crate::claim::{RowClaims, claims_at};
 use crate::merge::hidden_reasons;
 use crate::{LayerId, RecordSource, RowExplanation, TableSnapshot};
 
-/// The layer and description of each source, indexed by source number. Free numbers are `None`.
+/// The table layer and description of each record source, indexed by source number. Unused numbers
+/// are `None`.
 pub(crate) type SourcesByNumber = Box<[Option<Arc<(LayerId, RecordSource)>>]>;
 
 /// A point-in-time listing of all rows and their sources, which can be read without blocking the
 /// builder.
 pub struct RowListing {
-    /// The rows, with numbers for their sources.
+    /// The table snapshot that holds the records. It refers to their sources by number.
     snapshot: TableSnapshot,
     sources: SourcesByNumber,
 }
@@ -23,7 +24,7 @@ pub struct RowListing {
 /// The rows of one name in a listing. They are decoded only on demand.
 pub struct NameRows<'s> {
     listing: &'s RowListing,
-    /// The rows, with numbers for their sources.
+    /// The name's records, each with the number of its source.
     claims: RowClaims<'s>,
 }
 
@@ -78,7 +79,8 @@ impl NameRows<'_> {
         claims.filter_map(|claim| Some((usize::try_from(claim.source).ok()?, claim.rdata()?)))
     }
 
-    /// Returns an explanation of each row, in the order of [`values`](Self::values).
+    /// Returns each record with its source and whether it is served, in the order of
+    /// [`values`](Self::values).
     pub fn explain(&self) -> Vec<RowExplanation> {
         let source = |number: u32| {
             let slot = self.listing.sources.get(usize::try_from(number).ok()?)?;
@@ -88,8 +90,8 @@ impl NameRows<'_> {
     }
 }
 
-/// Converts the sorted claims to one owner into explanations. `source` looks up a source by its
-/// number.
+/// Describes each record of one owner name: its source and whether it is served. The records must
+/// be sorted. `source` looks up a source by its number.
 pub(crate) fn explain<'s>(
     claims: &RowClaims<'_>,
     source: impl Fn(u32) -> Option<&'s RecordSource>,

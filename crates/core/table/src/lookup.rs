@@ -28,12 +28,12 @@ pub enum LayerLookup<'a> {
     NoData,
     /// The name has no records and no wildcard matches it, but there are names below it.
     EmptyNonTerminal,
-    /// The layer does not contain the name.
+    /// The table layer does not contain the name.
     Unknown,
 }
 
 impl NameEntries<'_> {
-    /// Returns whether the name has its own records in a layer, excluding wildcard matches.
+    /// Returns whether the name has its own records in a table layer, excluding wildcard matches.
     pub fn has(&self, layer: LayerId) -> bool {
         let mut entries = self.0.entries();
         entries.any(|entry| entry.layer == layer && entry.kind == EntryKind::Own)
@@ -52,7 +52,7 @@ impl TableSnapshot {
         self.lookup_in(self.find(qname), layer, qname, qtype)
     }
 
-    /// Looks a name up in one layer, given its entries from `find` or `find_all`.
+    /// Looks a name up in one table layer, given its entries from `find` or `find_all`.
     #[inline]
     pub fn lookup_in<'s>(
         &'s self,
@@ -124,8 +124,8 @@ impl TableSnapshot {
         exists
     }
 
-    /// Returns the entries of the name whose wildcard, if it has one, matches `qname`: the nearest
-    /// ancestor with records or a wildcard.
+    /// Returns the entries of the nearest ancestor of `qname` that has records or a wildcard below
+    /// it. Only that ancestor's wildcard can match `qname`.
     fn closest_encloser(&self, layer: LayerId, qname: &[u8]) -> EntrySlice<'_> {
         let Some(view) = self.wildcards_of(layer) else {
             return EntrySlice::default();

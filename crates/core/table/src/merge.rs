@@ -8,9 +8,9 @@ use crate::row_type::RowType;
 use crate::shard::{EntryKind, write_entry};
 use crate::{HiddenReason, LayerId};
 
-/// Merges the claims to one owner in one layer and appends the RRsets to `entries`. The claims must
-/// be sorted by value. Each RRset is the union of all sources' values, smallest first. Returns the
-/// number of hidden claims.
+/// Merges all sources' records for one name in one table layer, and appends the RRsets to
+/// `entries`. `claims` must be sorted by value. Each RRset is the union of all sources' values,
+/// smallest first. Returns the number of records that are not served.
 pub(crate) fn merge(claims: &[RowClaim<'_>], layer: LayerId, entries: &mut Vec<u8>) -> usize {
     let verdicts = hidden_reasons(claims);
     let visible: RowClaims<'_> = claims
@@ -35,8 +35,8 @@ pub(crate) fn merge(claims: &[RowClaim<'_>], layer: LayerId, entries: &mut Vec<u
     claims.len() - visible.len()
 }
 
-/// Returns, for each claim to one owner in one layer, the reason that it is hidden, or `None` if it
-/// is served. The claims must be sorted by value.
+/// Returns, for each record of one name in one table layer, the reason that it is not served, or
+/// `None` if it is. `claims` must be sorted by value.
 pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<HiddenReason>; 4]> {
     let is_cname = |claim: &RowClaim<'_>| claim.kind == RowType::Cname;
     let best = claims
@@ -75,7 +75,8 @@ pub(crate) fn hidden_reasons(claims: &[RowClaim<'_>]) -> SmallVec<[Option<Hidden
     verdicts
 }
 
-/// Encodes claims of one owner and type, sorted by value.
+/// Appends the records in `claims` to `records` in wire form. They must share one owner name and
+/// type, and be sorted by value.
 fn encode(claims: &[RowClaim<'_>], records: &mut Vec<u8>) {
     // RFC 2181 §5.2: all records of an RRset have the same TTL. The smallest one satisfies every
     // source.

@@ -17,7 +17,8 @@ pub(crate) struct PackedRows {
     octets: Box<[u8]>,
 }
 
-/// A borrowed view of one packed row. Rows sort by owner, then in the same order as claims.
+/// A borrowed view of one record in a `PackedRows` buffer. Records sort by owner name, then in the
+/// same order as `RowClaim`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PackedRow<'a> {
     /// The owner name in wire form.
@@ -25,7 +26,7 @@ pub(crate) struct PackedRow<'a> {
     pub(crate) kind: RowType,
     /// The value in wire form.
     pub(crate) value: &'a [u8],
-    /// The TTL in seconds, including the standby and down flags.
+    /// The TTL in seconds, with the standby and down flags in its two highest bits.
     pub(crate) ttl: u32,
 }
 

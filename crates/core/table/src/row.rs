@@ -19,12 +19,13 @@ pub struct RecordRow {
     pub ttl: u32,
 }
 
-/// The ID of a layer: the sources of one `hosts`, `docker-cluster` or `traefik-externals`
-/// directive, which answer for their names before the next layer is consulted.
+/// The ID of a record table layer. A layer holds the records of one directive, such as `hosts`,
+/// `docker-cluster` or `traefik-externals`, and answers for its names before the next layer is
+/// consulted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct LayerId(pub u16);
 
-/// The lookup options of a layer.
+/// The lookup options of one layer of the record table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LayerOptions {
     /// The number of labels that a wildcard matches.
@@ -46,13 +47,13 @@ pub enum WildcardDepth {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum RecordSource {
-    /// Lines within a configuration file.
+    /// Records that are written directly in the configuration file.
     Inline,
     /// A hosts file, by path.
     HostsFile(Arc<str>),
     /// A file of Traefik's dynamic configuration, by path.
     TraefikFile(Arc<str>),
-    /// A pool, by its first name.
+    /// A `pool` of health-checked addresses, identified by its first name.
     Pool(Arc<str>),
     /// An object of a Kubernetes cluster.
     Kubernetes {
@@ -83,7 +84,7 @@ pub enum RecordSource {
     Remote {
         /// The ID of the member's process, because two members may share a name.
         member: Arc<str>,
-        /// Number that the member gave the source.
+        /// The number by which the other cluster member identifies this source.
         key: u64,
         /// A description of the source and its member, for display.
         caption: SourceCaption,
@@ -98,7 +99,7 @@ pub struct SourceCaption(pub Arc<str>);
 /// The complete new set of rows of one source, which replaces all its previous rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceChange {
-    /// Layer of the source.
+    /// The record table layer that the source belongs to.
     pub layer: LayerId,
     /// The source whose rows are replaced.
     pub source: RecordSource,
@@ -117,16 +118,16 @@ pub struct ChangeBatch {
 }
 
 impl RecordRow {
-    /// Marks the row as standby: it is served only while no other source in the layer has an active
-    /// row for its owner.
+    /// Marks the record as standby: it is served only while no other source in the table layer has
+    /// an active record for the same name.
     #[must_use]
     pub fn standby(self) -> Self {
         let ttl = seconds(self.ttl).min(DOWN - 1) | STANDBY;
         Self { ttl, ..self }
     }
 
-    /// Marks the row as failing its health check. It is then on standby, but preferred over other
-    /// standby rows.
+    /// Marks the record as failing its health check. It is then served only if its name has no
+    /// active record, but is preferred over other standby records.
     #[must_use]
     pub fn down(self) -> Self {
         let row = self.standby();
@@ -156,7 +157,8 @@ impl RecordRow {
         }
     }
 
-    /// Returns whether the row is on standby, which includes down rows and placeholders.
+    /// Returns whether the record is a standby that yields to active records. That includes records
+    /// that fail their health check, and placeholders.
     pub fn is_standby(&self) -> bool {
         self.ttl & STANDBY != 0
     }

@@ -29,11 +29,11 @@ use crate::LayerId;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ShardView<'a>(&'a [u8]);
 
-/// The consecutive encoded entries of one name, in all layers or in one.
+/// The consecutive encoded RRset entries of one name, in all table layers or in one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct EntrySlice<'a>(&'a [u8]);
 
-/// One RRset of a name in one layer, or the marker of an empty non-terminal.
+/// One RRset of a name in one table layer, or the marker of an empty non-terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ShardEntry<'a> {
     pub(crate) layer: LayerId,
@@ -42,7 +42,8 @@ pub(crate) struct ShardEntry<'a> {
     pub(crate) rrset: RrsetRef<'a>,
 }
 
-/// The relation of an entry to its owner name. Within a layer, entries are sorted in this order.
+/// The relation of a shard entry's RRset to the name it is stored under. Within a table layer,
+/// entries are sorted in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EntryKind {
     /// The owner exists and holds no RRset: an empty non-terminal
@@ -54,14 +55,15 @@ pub(crate) enum EntryKind {
     Wildcard,
 }
 
-/// The compact record of which sources assert a name's rows.
+/// A compact description of which sources provide a name's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Provenance {
     /// No source: the name exists only as an ancestor of others.
     NoSource,
-    /// One source in one layer, whose rows match the entries exactly.
+    /// The source with this number provides all of the name's records, in one table layer and
+    /// exactly as they are served.
     SingleSource(u32),
-    /// The sources are stored for each row in the record's chunk.
+    /// The source is stored for each record separately, in a chunk at the end of the shard.
     PerRow,
 }
 
@@ -71,19 +73,20 @@ impl<'a> ShardView<'a> {
         Self(octets)
     }
 
-    /// Returns a name's entries in all layers, which are empty if it is absent.
+    /// Returns a name's entries in all table layers, which are empty if the name is absent. `tag`
+    /// is part of the name's hash.
     #[inline]
     pub(crate) fn find(self, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
         self.find_from(self.first(tag), tag, owner)
     }
 
-    /// Returns the index of the first record with `tag`, or its insertion point.
+    /// Returns the index of the first name with the hash tag `tag`, or its insertion point.
     #[inline]
     pub(crate) fn first(self, tag: u16) -> usize {
         first_of(self.index(), tag)
     }
 
-    /// Returns a name's entries in all layers, searching from index `at` on.
+    /// Returns a name's entries in all table layers, searching the shard from index `at` on.
     #[inline]
     pub(crate) fn find_from(self, mut at: usize, tag: u16, owner: &[u8]) -> EntrySlice<'a> {
         while let Some(record) = self.of_tag_at(at, tag) {
@@ -95,7 +98,8 @@ impl<'a> ShardView<'a> {
         EntrySlice::default()
     }
 
-    /// Returns the record at index `at` if it has the given tag.
+    /// Returns the encoded name and entries at index `at`, or `None` if that name does not have the
+    /// hash tag `tag`.
     #[inline]
     pub(crate) fn of_tag_at(self, at: usize, tag: u16) -> Option<&'a [u8]> {
         let index = self.index();
@@ -118,7 +122,7 @@ impl<'a> ShardView<'a> {
         Err(at)
     }
 
-    /// Iterates over the indices of the records with `tag`.
+    /// Iterates over the indices of the names with the hash tag `tag`.
     pub(crate) fn of_tag(self, tag: u16) -> impl Iterator<Item = usize> {
         let index = self.index();
         let first = first_of(index, tag);
@@ -137,12 +141,12 @@ impl<'a> ShardView<'a> {
         (0..self.count()).map(move |at| (at, self.owner(at)))
     }
 
-    /// Returns the tag of the record at index `at`.
+    /// Returns the hash tag (sort key) of the name at index `at`.
     pub(crate) fn tag(self, at: usize) -> u16 {
         self.index().get(at).map_or(0, tag_of)
     }
 
-    /// Returns the entries of the record at index `at`, in all layers.
+    /// Returns the RRset entries of the name at index `at`, in all table layers.
     #[inline]
     pub(crate) fn entries_at(self, at: usize) -> EntrySlice<'a> {
         let record = self.record(at);
@@ -150,15 +154,15 @@ impl<'a> ShardView<'a> {
         EntrySlice(record.get(1 + length..).unwrap_or_default())
     }
 
-    /// Returns the provenance of the record at index `at`.
+    /// Returns which sources provide the records of the name at index `at`.
     pub(crate) fn provenance(self, at: usize) -> Provenance {
         self.provenances()
             .get(at)
             .map_or(Provenance::NoSource, |word| read_provenance(*word))
     }
 
-    /// Returns the encoded claims of the record at index `at`, which are empty unless stored per
-    /// row.
+    /// Returns the encoded records and sources of the name at index `at`. The slice is empty unless
+    /// its provenance is `Provenance::PerRow`.
     pub(crate) fn chunk(self, at: usize) -> &'a [u8] {
         if self.provenance(at) != Provenance::PerRow {
             return &[];
@@ -172,7 +176,8 @@ impl<'a> ShardView<'a> {
             .unwrap_or_default()
     }
 
-    /// Returns the part of the shard that lookups read, without provenance and chunks.
+    /// Returns the part of the shard that lookups read, without the trailing data on record
+    /// sources.
     pub(crate) fn served(self) -> &'a [u8] {
         self.0.get(..self.end()).unwrap_or_default()
     }
@@ -183,7 +188,7 @@ impl<'a> ShardView<'a> {
         self.0.first().copied().unwrap_or(0)
     }
 
-    /// Returns the number of records.
+    /// Returns the number of names in the shard.
     pub(crate) fn count(self) -> usize {
         self.head()[0]
     }
@@ -244,7 +249,7 @@ impl<'a> EntrySlice<'a> {
         self.0
     }
 
-    /// Returns the entries of one layer.
+    /// Returns the entries of one table layer.
     #[inline]
     pub(crate) fn of_layer(self, layer: LayerId) -> Self {
         let mut start = self.0;
@@ -262,7 +267,8 @@ impl<'a> EntrySlice<'a> {
         Self(start.get(..end).unwrap_or_default())
     }
 
-    /// Returns a copy of all entries, with those of one layer replaced by `run`.
+    /// Returns a copy of all entries, with those of one table layer replaced by the encoded entries
+    /// in `run`.
     pub(crate) fn with_layer(self, layer: LayerId, run: &[u8]) -> Vec<u8> {
         let replaced = self.of_layer(layer).0.len();
         let mut before = 0;
@@ -365,7 +371,8 @@ pub(crate) fn write_entry(
     }
 }
 
-/// An iterator over a shard's length-prefixed chunks of claims.
+/// An iterator over a shard's length-prefixed chunks, each of which lists one name's records with
+/// their sources.
 struct ClaimChunkIter<'a>(&'a [u8]);
 
 impl<'a> Iterator for ClaimChunkIter<'a> {
@@ -379,7 +386,7 @@ impl<'a> Iterator for ClaimChunkIter<'a> {
     }
 }
 
-/// Returns the layer and total length of the first entry.
+/// Returns the table layer and total length in octets of the first encoded entry.
 #[inline]
 fn head(entries: &[u8]) -> Option<(LayerId, usize)> {
     let [a0, a1, _, l0, l1] = *entries.first_chunk::<ENTRY_HEADER_LEN>()?;
@@ -390,7 +397,7 @@ fn head(entries: &[u8]) -> Option<(LayerId, usize)> {
     ))
 }
 
-/// Returns the index that a tag would have if tags were spread perfectly.
+/// Returns the index that a hash tag would have among `count` evenly distributed tags.
 #[inline]
 fn expected(tag: u16, count: usize) -> usize {
     (usize::from(tag) * count) >> u16::BITS
@@ -413,7 +420,7 @@ fn first_of(index: &[[u8; INDEX_SLOT_LEN]], tag: u16) -> usize {
     at
 }
 
-/// Returns the tag of an index slot.
+/// Returns the hash tag stored in one slot of a shard's index.
 #[inline]
 fn tag_of(slot: &[u8; INDEX_SLOT_LEN]) -> u16 {
     let [t0, t1, ..] = *slot;

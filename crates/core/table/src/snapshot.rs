@@ -15,19 +15,21 @@ use crate::{LayerId, NameHistory, WildcardDepth};
 
 /// An immutable state of the record table, which queries read without a lock.
 pub struct TableSnapshot {
-    /// Incremented with each snapshot.
+    /// The snapshot's version number, which is incremented with each snapshot and used as the SOA
+    /// serial.
     serial: u32,
-    /// Keyed, so that a remote client cannot choose names that fall into one shard.
+    /// The hasher for names. It is keyed, so that a remote client cannot choose names that fall
+    /// into one shard.
     hasher: RandomState,
-    /// The layers, by id.
+    /// The lookup parameters of each table layer, ordered by layer ID.
     layers: Box<[LayerLookupParams]>,
-    /// The history of each layer, in the order of `layers`. It is shared with later snapshots and
-    /// keeps changing.
+    /// The recently removed names of each table layer, in the order of `layers`. They are shared
+    /// with later snapshots and keep changing.
     histories: Box<[Arc<NameHistory>]>,
     groups: [Arc<ShardGroup>; GROUPS],
 }
 
-/// The lookup parameters of one layer in a snapshot.
+/// The lookup parameters of one record table layer in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LayerLookupParams {
     pub(crate) id: LayerId,
@@ -37,7 +39,8 @@ pub(crate) struct LayerLookupParams {
     pub(crate) shortest_wildcard_parent: Option<usize>,
 }
 
-/// The shard and tag that a name hashes to, which are the same in every snapshot of a table.
+/// The shard that a name hashes to and its sort key (tag) there, which are the same in every
+/// snapshot of a table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct HashSlot {
     /// Number of the shard.
@@ -46,7 +49,7 @@ pub(crate) struct HashSlot {
     pub(crate) tag: u16,
 }
 
-/// The entries of one name in all layers of a snapshot. The default is empty.
+/// The RRset entries of one name in all layers of a table snapshot. The default is empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NameEntries<'s>(pub(crate) EntrySlice<'s>);
 
@@ -56,9 +59,9 @@ struct LookupCursor<'s> {
     shard: ShardView<'s>,
     /// The name's sort key within the shard.
     tag: u16,
-    /// The index of the first record with that tag.
+    /// The index of the first name in the shard with the same hash tag.
     first: usize,
-    /// The record at `first`, if it has that tag.
+    /// The encoded name and entries at index `first`, or `None` if its hash tag differs from `tag`.
     record: Option<&'s [u8]>,
 }
 
@@ -91,14 +94,16 @@ impl TableSnapshot {
         self.serial
     }
 
-    /// Returns the recent names of a layer.
+    /// Returns the history of recently removed names of a table layer, or `None` if the layer does
+    /// not exist.
     #[inline]
     pub fn history(&self, layer: LayerId) -> Option<&NameHistory> {
         let index = self.layers.binary_search_by_key(&layer, |view| view.id);
         self.histories.get(index.ok()?).map(Arc::as_ref)
     }
 
-    /// Hashes a name, in lower-case wire form, to its shard and tag.
+    /// Hashes a name, in lower-case wire form, to its shard and its sort key (tag) within that
+    /// shard.
     #[inline]
     pub(crate) fn hash_slot(&self, name: &[u8]) -> HashSlot {
         let mut hasher = self.hasher.build_hasher();
@@ -162,7 +167,8 @@ impl TableSnapshot {
         }
     }
 
-    /// Returns the builder's working copy, which shares the shards of `self` but has no layers.
+    /// Returns the table builder's working copy, which shares the shards of `self` but has no
+    /// per-layer lookup parameters.
     pub(crate) fn draft(&self) -> Self {
         Self {
             serial: self.serial,
@@ -189,7 +195,7 @@ impl TableSnapshot {
         }
     }
 
-    /// Returns a name's entries in one layer, which are empty if it does not exist there.
+    /// Returns a name's entries in one table layer, which are empty if it does not exist there.
     #[inline]
     pub(crate) fn layer_entries(&self, layer: LayerId, name: &[u8]) -> EntrySlice<'_> {
         self.find(name).0.of_layer(layer)
@@ -252,7 +258,7 @@ impl TableSnapshot {
         &self.layers
     }
 
-    /// Returns a layer's lookup parameters, or `None` if it has no wildcards.
+    /// Returns a table layer's parameters for wildcard lookups, or `None` if it has no wildcards.
     pub(crate) fn wildcards_of(&self, layer: LayerId) -> Option<LayerLookupParams> {
         self.layers
             .iter()
@@ -267,7 +273,7 @@ impl TableSnapshot {
         self.shards_since(Some(other)).len()
     }
 
-    /// Counts the groups and blocks that two snapshots do not share.
+    /// Counts the shard groups and shard blocks that two snapshots do not share.
     #[cfg(test)]
     pub(crate) fn blocks_apart(&self, other: &Self) -> (usize, usize) {
         let groups = self.groups.iter().zip(&other.groups);
@@ -295,13 +301,13 @@ fn indices(number: u16) -> [usize; 3] {
     [block / BLOCKS, block % BLOCKS, number % SHARDS]
 }
 
-/// The number of groups in a snapshot.
+/// The number of shard groups, the top level of a snapshot's copy-on-write tree.
 const GROUPS: usize = 16;
 
-/// The number of blocks in a group.
+/// The number of shard blocks in a `ShardGroup`.
 const BLOCKS: usize = 16;
 
-/// The number of shards in a block.
+/// The number of shards in a `ShardBlock`.
 const SHARDS: usize = 16;
 
 const TOTAL_SHARDS: u16 = 4096;

@@ -5,29 +5,29 @@ use crate::LayerId;
 /// Size statistics of the whole record table, for metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableStats {
-    /// The number of owner names. A name in several layers is counted once per layer.
+    /// The number of owner names. A name in several table layers is counted once per layer.
     pub names: usize,
     /// The number of rows of all sources.
     pub rows: usize,
-    /// The number of rows that are not in any RRset.
+    /// The number of records that are stored but not served, such as standby records.
     pub hidden: usize,
     /// The number of sources that have rows.
     pub sources: usize,
-    /// The statistics of each layer.
+    /// The statistics of each record table layer.
     pub layers: Vec<LayerStats>,
 }
 
 /// Size statistics of one layer of the record table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LayerStats {
-    /// The ID of the layer.
+    /// The ID of the record table layer.
     pub layer: LayerId,
     /// The number of owner names.
     pub names: usize,
     /// The number of owner names that are reverse names.
     pub reverse_names: usize,
-    /// The number of rows of all sources in the layer.
+    /// The number of records from all sources in the table layer.
     pub rows: usize,
-    /// The number of rows that are not in any RRset.
+    /// The number of records that are stored but not served, such as standby records.
     pub hidden: usize,
 }

@@ -24,7 +24,8 @@ const COALESCE_INTERVAL: Duration = Duration::from_millis(10);
 /// The delay before a replaced snapshot is freed, by which time its readers have finished.
 const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 
-/// The capacity of the channel for batches. Sources wait when it is full.
+/// The capacity of the channel that carries change batches to the table builder. Sources wait when
+/// it is full.
 const MAX_QUEUED_BATCHES: usize = 256;
 
 const MAX_QUEUED_COMMANDS: usize = 16;
@@ -32,14 +33,14 @@ const MAX_QUEUED_COMMANDS: usize = 16;
 /// A command for the task that builds the record table, with the channel for its reply.
 #[derive(Debug)]
 enum BuilderCommand {
-    /// Adds a layer, with a feed if the changes of its sources have subscribers.
+    /// Adds a layer to the record table, with a change feed if its records have subscribers.
     Add(
         LayerId,
         LayerOptions,
         Option<SourceFeed>,
         oneshot::Sender<()>,
     ),
-    /// Removes a layer with all its rows.
+    /// Removes a layer and all its records from the table.
     Remove(LayerId, oneshot::Sender<()>),
     /// Registers an observer of the table until it is dropped.
     Observe(Weak<dyn TableObserver>),
@@ -53,8 +54,8 @@ enum BuilderCommand {
 
 /// A component that derives its state from the record table and is notified of each new snapshot.
 pub trait TableObserver: Send + Sync {
-    /// Updates from the current table. Called after each change, before the callbacks that wait for
-    /// the change to be served.
+    /// Updates the observer from the current record table. Called after each change, before the
+    /// callbacks that wait for the change to be served.
     fn on_table_change(&self);
 }
 
@@ -74,7 +75,7 @@ struct BuilderTask {
     builder: TableBuilder,
     batches: mpsc::Receiver<ChangeBatch>,
     commands: mpsc::Receiver<BuilderCommand>,
-    /// The feeds of the layers whose changes have subscribers.
+    /// The change feeds of the table layers whose records have subscribers.
     feeds: BTreeMap<LayerId, SourceFeed>,
     observers: Vec<Weak<dyn TableObserver>>,
     families: BuilderMetrics,
@@ -143,14 +144,14 @@ impl BuilderHandle {
         self.batches.clone()
     }
 
-    /// Adds a layer. Once this returns, changes to the layer are applied, and recorded in `feed` if
-    /// there is one.
+    /// Adds a layer to the record table. Once this returns, changes to the layer are applied, and
+    /// recorded in `feed` if there is one.
     pub async fn add_layer(&self, layer: LayerId, options: LayerOptions, feed: Option<SourceFeed>) {
         let command = |done| BuilderCommand::Add(layer, options, feed, done);
         self.request(command).await;
     }
 
-    /// Removes a layer with all its rows, and waits until that is done.
+    /// Removes a layer and all its records from the table, and waits until that is done.
     pub async fn remove_layer(&self, layer: LayerId) {
         self.request(|done| BuilderCommand::Remove(layer, done))
             .await;
@@ -258,7 +259,8 @@ impl BuilderTask {
         }
     }
 
-    /// Applies a batch to the table and records it in the feeds of its layers.
+    /// Applies a batch of changes to the table, and passes them to the change feeds of the affected
+    /// layers.
     fn apply(&mut self, batch: ChangeBatch) {
         let layers = batch.changes.chunk_by(|one, next| one.layer == next.layer);
         for changes in layers {

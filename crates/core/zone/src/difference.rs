@@ -22,8 +22,8 @@ pub struct ZoneDiff {
     pub added: Vec<ReplyRecord>,
 }
 
-/// More records than fit into an RRset, in which each takes at least 10 bytes. The limit ends
-/// the search for duplicates early, which takes quadratic time.
+/// A record count that no RRset can exceed, because each record takes at least 10 bytes. The limit
+/// ends the search for duplicates early, which takes quadratic time.
 const MAX_RRSET_RECORDS: usize = Rrset::MAX_WIRE / 10;
 
 impl ZoneDiff {

@@ -28,7 +28,8 @@ pub(crate) fn breaks_transfers(rtype: Rtype) -> bool {
     !matches!(rtype.0, 49 | 52 | 53)
 }
 
-/// Returns the required and the actual length.
+/// Returns the required and the actual length of the digest in a record, in bytes, or `None` if
+/// there is nothing to check.
 fn lengths(rtype: Rtype, rdata: &[u8]) -> Option<(usize, usize)> {
     // The lengths are listed by the number of the algorithm, starting with 1.
     let (algorithm, found, lengths): (_, _, &[usize]) = match (rtype.0, rdata) {

@@ -13,7 +13,7 @@ use crate::{Journal, Zone, ZoneMap};
 pub struct JournalSet(BTreeMap<Name, Arc<Journal>>);
 
 impl JournalSet {
-    /// Returns the journal of the zone `apex`.
+    /// Returns the change journal of the zone `apex`, or `None` if there is none.
     pub fn get(&self, apex: &Name) -> Option<&Arc<Journal>> {
         self.0.get(apex)
     }

@@ -48,7 +48,7 @@ pub(crate) struct ParsedRecord {
     pub(crate) ttl: u32,
     /// The RDATA in wire format.
     pub(crate) rdata: Box<[u8]>,
-    /// The index of the file and the line number.
+    /// The record's position: the index of its file in `ParsedZone::files`, and the line number.
     pub(crate) position: (u16, u32),
 }
 
@@ -61,9 +61,10 @@ pub(crate) struct ParsedZone {
     pub(crate) files: Vec<Arc<str>>,
     /// The first [`MAX_WARNINGS`] warnings about skipped or corrected records.
     pub(crate) warnings: Vec<ZoneWarning>,
-    /// The position of the first SOA record that was moved to the apex.
+    /// The file index and line of the first SOA record whose miswritten owner was corrected to the
+    /// apex.
     moved_soa: Option<(u16, u32)>,
-    /// The owner and position of the first SOA record whose owner is not the apex.
+    /// The owner, file index and line of the first SOA record whose owner is not the apex.
     foreign_soa: Option<(Name, (u16, u32))>,
 }
 

@@ -11,7 +11,7 @@ use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
 use crate::tree::{NameSearchResult, NameTree, NodeChange, ZoneNode};
 
-/// The maximum number of additional iterations with which names are hashed.
+/// The maximum number of additional NSEC3 hash iterations.
 ///
 /// Validators do not verify proofs with more, and treat them as insecure (RFC 9276 §3.2).
 pub const MAX_NSEC3_ITERATIONS: u16 = 150;
@@ -31,7 +31,8 @@ pub enum Nsec3Error {
     TooManyIterations(u16),
 }
 
-/// The names of a zone, divided into the chain that NSEC3PARAM selects and the ordinary names.
+/// The names of a zone, divided into the NSEC3 chain that NSEC3PARAM selects and the ordinary
+/// names.
 #[derive(Clone, Debug)]
 pub(crate) struct Nsec3Chain {
     parameters: Nsec3Parameters,
@@ -70,7 +71,8 @@ impl Nsec3Chain {
         })
     }
 
-    /// Returns the index for `tree`, which results from applying `changes` to the indexed zone.
+    /// Returns the NSEC3 index for `tree`, which results from applying `changes` to the indexed
+    /// zone.
     pub(crate) fn updated(&self, tree: &NameTree, changes: &[NodeChange]) -> Option<Self> {
         let parameters = Nsec3Parameters::from_zone(tree)?;
         if parameters != self.parameters {
@@ -90,7 +92,7 @@ impl Nsec3Chain {
         })
     }
 
-    /// Returns the names that exist for queries.
+    /// Returns the zone's names, excluding those that only own an NSEC3 record (RFC 5155 §7.2.8).
     pub(crate) fn names(&self) -> &NameTree {
         &self.names
     }
@@ -131,7 +133,8 @@ impl Nsec3Chain {
 }
 
 impl Nsec3Parameters {
-    /// Chooses the cheapest of the chains that the apex lists (RFC 5155 §7.3).
+    /// Chooses the cheapest to hash of the parameter sets in the apex's NSEC3PARAM records (RFC
+    /// 5155 §7.3). Returns `None` if none is usable.
     fn from_zone(tree: &NameTree) -> Option<Self> {
         let records = tree.node(&[])?.set(Rtype::NSEC3PARAM)?.rdata();
         // RFC 5155 §4.1.2: a record with flags is ignored.
@@ -148,7 +151,7 @@ impl Nsec3Parameters {
         set.is_some_and(|set| set.rdata().any(is_own)) && node.key.path().count() == 1
     }
 
-    /// Returns the key of the hashed owner name of a name (RFC 5155 §5).
+    /// Hashes `name` (RFC 5155 §5) and returns the name tree key of the resulting NSEC3 owner name.
     fn key(&self, name: &[u8]) -> [u8; LABEL_LENGTH + 1] {
         let hash = |input: &[u8]| {
             let mut context = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);

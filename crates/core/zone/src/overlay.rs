@@ -13,22 +13,22 @@ use crate::Zone;
 use crate::key::NameKey;
 use crate::tree::{NameTree, NodeChange, ZoneNode};
 
-/// The RRsets that the other stages of a block provide for one name, with one list per stage, in
-/// stage order. Stages that lack the name may be omitted.
+/// The RRsets that a server block's other directives provide for one name in a zone, with one list
+/// per directive, in lookup order. Directives that lack the name may be omitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StageClaims {
-    /// The RRsets of stages that run before the zone file, such as `hosts`.
+    /// The RRsets of directives that are consulted before the zone file, such as `hosts`.
     pub before: Vec<Vec<Rrset>>,
-    /// The RRsets of stages that run after the zone file, such as `docker-cluster`.
+    /// The RRsets of directives that are consulted after the zone file, such as `docker-cluster`.
     pub after: Vec<Vec<Rrset>>,
 }
 
-/// A zone with the names of other stages merged in.
+/// A zone with the names from other directives, such as `hosts`, merged in.
 #[derive(Clone, Debug)]
 pub struct MergedZone {
     /// The zone as loaded from its file.
     base: Zone,
-    /// The zone including the names of other stages.
+    /// The zone including the names from other directives, such as `hosts`.
     zone: Zone,
 }
 
@@ -39,18 +39,18 @@ impl MergedZone {
         Self { base, zone }
     }
 
-    /// Returns the zone including the names of other stages.
+    /// Returns the zone including the names from other directives, such as `hosts`.
     pub fn zone(&self) -> &Zone {
         &self.zone
     }
 
-    /// Applies changed claims. Returns the new zone and the hidden names, for which none of the
-    /// claimed records are served. A name is hidden if it is outside the zone, at or below a zone
-    /// cut, or below a DNAME, if the file has the same types itself, or if the zone was signed
-    /// elsewhere.
+    /// Merges in the changed RRsets of other directives. Returns the new zone and the hidden names,
+    /// for which none of those RRsets are served. A name is hidden if it is outside the zone, at or
+    /// below a zone cut, or below a DNAME, if the file has the same types itself, or if the zone
+    /// was signed elsewhere.
     ///
-    /// `claims` must contain all current claims for each changed name. Empty claims restore the
-    /// name to its records in the file.
+    /// `claims` must contain all current RRsets of other directives for each changed name. An empty
+    /// entry restores the name to its records in the file.
     #[must_use]
     pub fn with_claims(&self, claims: &BTreeMap<Name, StageClaims>) -> (Self, Vec<Name>) {
         let mut hidden = Vec::new();
@@ -103,13 +103,14 @@ impl MergedZone {
 }
 
 impl StageClaims {
-    /// Returns whether no stage has a record for the name.
+    /// Returns whether no other directive provides a record for the name.
     fn is_empty(&self) -> bool {
         self.before.iter().chain(&self.after).all(Vec::is_empty)
     }
 }
 
-/// Merges the RRsets of the zone file (`own`) with those of the other stages, sorted by type.
+/// Merges the RRsets of the zone file (`own`) with those that other directives provide for the same
+/// name. The result is sorted by type.
 fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
     let before = claims.before.iter().map(|sets| (&sets[..], false));
     let after = claims.after.iter().map(|sets| (&sets[..], false));
@@ -147,8 +148,8 @@ fn merge(own: &[Rrset], claims: &StageClaims, is_apex: bool) -> Vec<Rrset> {
     merged.into_values().collect()
 }
 
-/// Returns whether another stage may provide a type. Types that define the structure or the signing
-/// of a zone come only from the zone file.
+/// Returns whether another directive, such as `hosts`, may add records of this type to a zone.
+/// Types that define the structure or the signing of a zone come only from the zone file.
 fn is_claimable(rtype: Rtype, is_apex: bool) -> bool {
     let makes_zone = [
         Rtype::SOA,

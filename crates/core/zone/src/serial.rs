@@ -10,22 +10,23 @@
 //! content adopts the higher serial. This module makes these decisions without a clock or a
 //! network.
 
-/// One member's state for choosing the serial of a zone.
+/// One cluster member's state for choosing the SOA serial of a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SerialState {
     /// The current serial.
     serial: u32,
-    /// The digest of the current content.
+    /// The digest of the zone's current content.
     content: u64,
-    /// The highest serial known, whether announced by a member, seen on a secondary or our own.
+    /// The highest serial known, whether announced by another cluster member, seen on a secondary
+    /// or issued here.
     highest: u32,
     /// The digest of the content that `highest` identifies, or `None` if it is unknown or
     /// ambiguous.
     highest_content: Option<u64>,
-    /// The stripe from which this member issues serials. It differs from `assigned` after a
-    /// collision.
+    /// The subset of serial numbers from which this cluster member issues serials. It differs from
+    /// `assigned` after a collision with another member.
     stripe: SerialStripe,
-    /// The stripe that was last passed to `set_stripe`.
+    /// The subset of serial numbers that was last assigned through `set_stripe`.
     assigned: SerialStripe,
     /// The last serial that this member issued.
     issued: u32,
@@ -37,7 +38,7 @@ pub struct SerialState {
 /// same serial for different contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SerialStripe {
-    /// Every serial, for a server without a cluster.
+    /// All serial numbers may be issued, because the server is not in a cluster.
     All,
     /// The serials that leave this remainder when divided by [`STRIPE_COUNT`].
     Every(u8),
@@ -68,8 +69,9 @@ impl SerialState {
         self.content
     }
 
-    /// Assigns the stripe for new serials. Repeating the previous assignment has no effect, because
-    /// this member may have moved to another stripe after a collision.
+    /// Assigns the subset of serial numbers (stripe) that this cluster member may issue. Repeating
+    /// the previous assignment has no effect, because this member may have moved to another stripe
+    /// after a collision.
     pub fn set_stripe(&mut self, stripe: SerialStripe) {
         if std::mem::replace(&mut self.assigned, stripe) != stripe {
             self.stripe = stripe;
@@ -133,9 +135,9 @@ impl SerialState {
         is_better.then(|| self.set(serial))
     }
 
-    /// Moves past a serial that a secondary has and whose content is unknown, as after a restart or
-    /// when the member that announced the highest serial has left. Returns the new serial if one
-    /// was needed.
+    /// Raises the zone's serial above `serial`, which a secondary has for unknown content, as after
+    /// a restart or when the cluster member that announced the highest serial has left. Returns the
+    /// new serial, or `None` if no change was needed.
     pub fn surpass(&mut self, serial: u32) -> Option<u32> {
         if is_newer(serial, self.highest) {
             self.highest = serial;
@@ -145,7 +147,8 @@ impl SerialState {
         (!is_above).then(|| self.issue(increment(self.highest)))
     }
 
-    /// Issues the first serial of our stripe at or after `floor` for the current content.
+    /// Issues a serial for the current content: the first one at or after `floor` in this cluster
+    /// member's subset of serials.
     fn issue(&mut self, floor: u32) -> u32 {
         self.issued = self.stripe.next(floor);
         self.issued_content = self.content;
@@ -164,12 +167,13 @@ impl SerialState {
 }
 
 impl SerialStripe {
-    /// Derives a member's stripe from a number that identifies it, such as a digest of its ID.
+    /// Derives a cluster member's subset of serials from a number that identifies it, such as a
+    /// digest of its ID.
     pub fn from_id(number: u64) -> Self {
         Self::Every(u8::try_from(number % u64::from(STRIPE_COUNT)).unwrap_or_default())
     }
 
-    /// Returns the first nonzero serial of the stripe at or after `floor`.
+    /// Returns the first nonzero serial in this subset at or after `floor`.
     fn next(self, floor: u32) -> u32 {
         let serial = match self {
             Self::All => floor,
@@ -186,8 +190,9 @@ impl SerialStripe {
         }
     }
 
-    /// Returns a different stripe after a collision. It depends on `content`, so that the other
-    /// member is unlikely to choose the same one.
+    /// Returns a different subset of serials, for use after a collision with another cluster
+    /// member. It depends on the content digest, so that the other member is unlikely to choose the
+    /// same one.
     fn other(self, content: u64) -> Self {
         match self {
             Self::All => Self::All,
@@ -207,7 +212,8 @@ fn increment(serial: u32) -> u32 {
     serial.wrapping_add(1)
 }
 
-/// The number of stripes. It divides 2^32, so stripes stay aligned when serials wrap around.
+/// The number of subsets (stripes) into which serials are divided among cluster members. It divides
+/// 2^32, so stripes stay aligned when serials wrap around.
 const STRIPE_COUNT: u8 = 64;
 
 #[cfg(test)]

@@ -32,14 +32,14 @@ pub(crate) struct ZoneNode {
 /// An immutable B-tree of the names of a zone, in canonical order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NameTree {
-    /// The branches of the highest level.
+    /// The subtrees at the highest level of the B-tree.
     top: Arc<[Subtree]>,
 }
 
 /// A non-empty subtree of a `NameTree`. Siblings have the same height.
 #[derive(Clone, Debug)]
 struct Subtree {
-    /// The key prefix of the last name in the subtree.
+    /// The first 16 bytes of the sort key of the last name in the subtree.
     last: KeyPrefix,
     children: SubtreeChildren,
 }
@@ -58,7 +58,8 @@ pub(crate) struct LeafEntry {
     pub(crate) node: Arc<ZoneNode>,
 }
 
-/// The first 16 bytes of a key, padded with zeros. Prefixes that differ compare like their keys.
+/// The first 16 bytes of a name's sort key, padded with zeros. Prefixes that differ compare like
+/// their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct KeyPrefix([u64; 2]);
 
@@ -138,7 +139,8 @@ impl NameTree {
         found.map(|entry| &*entry.node)
     }
 
-    /// Searches for a name, and classifies it if it has no records.
+    /// Searches for a name. If it has no records, the result says whether it is an empty
+    /// non-terminal or does not exist.
     pub(crate) fn search(&self, key: &[u8]) -> NameSearchResult<'_> {
         self.locate(key).0
     }
@@ -452,7 +454,7 @@ impl CursorItem<'_> {
         }
     }
 
-    /// Returns the number of levels above the names, which is 0 for a name.
+    /// Returns the item's height in the tree, which is 0 for a name.
     fn height(self) -> usize {
         match self {
             Self::Node(_) => 0,

@@ -19,7 +19,7 @@ use crate::{build, master};
 pub struct Zone {
     apex: Name,
     tree: NameTree,
-    /// An index of the same names, if the apex has NSEC3 parameters.
+    /// The NSEC3 index of the zone's names, or `None` if the apex has no usable NSEC3 parameters.
     nsec3: Option<Nsec3Chain>,
     /// Whether the zone may contain a delegation or a DNAME.
     has_cuts: bool,
@@ -208,7 +208,8 @@ impl Zone {
         }
     }
 
-    /// Returns the index of the zone's NSEC3 records.
+    /// Returns the index of the zone's NSEC3 records, or `None` if the apex has no usable NSEC3
+    /// parameters.
     pub(crate) fn nsec3(&self) -> Option<&Nsec3Chain> {
         self.nsec3.as_ref()
     }

@@ -14,9 +14,10 @@ use crate::{LookupOutcome, Unavailable, Zone, ZoneAnswer, ZoneQuery};
 pub struct ZoneMap {
     /// Each zone, or the reason why it is unavailable.
     by_apex: BTreeMap<Name, Result<Arc<Zone>, Unavailable>>,
-    /// The error that caused the latest version of a zone to be rejected.
+    /// For each zone whose latest version was rejected, the error that caused it.
     load_errors: BTreeMap<Name, String>,
-    /// The serials in the zones' files, which may be lower than those of the zones.
+    /// The SOA serial written in each zone's file, which may be lower than the serial that is
+    /// served.
     file_serials: BTreeMap<Name, u32>,
 }
 

@@ -25,7 +25,7 @@ pub struct ActiveZone {
     pub plugin: &'static str,
     /// The zone with the local names merged in, or the reason why it is unavailable.
     pub content: Result<Arc<Zone>, Unavailable>,
-    /// The zone as its directive provides it.
+    /// The zone as its directive provides it, before local names are merged in.
     pub own: Option<Arc<Zone>>,
     /// The error that keeps the current version of the zone file from loading.
     pub error: Option<String>,

@@ -36,7 +36,8 @@ use crate::dnssec::signing::SignerFactory;
 pub(crate) struct ZoneAssembler {
     /// The zones of each directive. If several provide the same zone, the first one wins.
     directive_zones: Vec<DirectiveZones>,
-    /// The block's local names.
+    /// The tracker of the server block's local names, such as those of containers, that are merged
+    /// into the zones.
     names: LocalNameTracker,
     /// The loaded zones, by apex.
     zones: BTreeMap<Name, AssembledZone>,
@@ -44,7 +45,8 @@ pub(crate) struct ZoneAssembler {
     serials: BlockSerials,
     /// The loading progress of the block's name sources.
     startup: StartupProgress,
-    /// Whether the first version is still waiting for the secondaries to report their serials.
+    /// Whether the first version of the zones is held back until the secondaries have reported
+    /// their serials.
     awaits_secondaries: bool,
     /// The exchange of zone versions with other cluster members, which keeps their serials in step.
     versions: Option<ZoneVersionExchange>,
@@ -55,15 +57,15 @@ pub(crate) struct ZoneAssembler {
     signers: Option<SignerFactory>,
     /// The zones as queries currently see them.
     current: ZoneMap,
-    /// The earliest time for the next version.
+    /// The earliest time at which the next version of the zones may be published.
     next_version_at: Option<Instant>,
-    /// The local names that the zones hide.
+    /// The local names that are not answered because a zone overrides them.
     hidden: HiddenNames,
 }
 
 /// A zone merged with the block's local names, with its signing state.
 struct AssembledZone {
-    /// The zone as its directive provides it.
+    /// The zone as its directive provides it, before local names are merged in.
     base: Arc<Zone>,
     /// The zone with the local names merged in.
     merged: MergedZone,
@@ -71,7 +73,7 @@ struct AssembledZone {
     signer: Option<Arc<Signer>>,
     /// The zone with its keys and NSEC chain, as last served.
     chained: Option<ChainedZone>,
-    /// The source of the zone and of its serials.
+    /// The directive that the zone comes from, and the inputs for choosing its serials.
     origin: ZoneProvenance,
     /// Whether the zone differs from its last published version.
     has_changed: bool,
@@ -80,7 +82,8 @@ struct AssembledZone {
 
 /// The result of `ZoneAssembler::update`.
 struct ZoneUpdateResult {
-    /// The time at which the next version is due, if a change is pending.
+    /// The time at which the next zone version should be published, or `None` if no change is
+    /// pending.
     due: Option<Instant>,
     /// The replaced zones, to be freed once no query uses them.
     replaced: Vec<Arc<ZoneMap>>,
@@ -116,8 +119,8 @@ impl ZoneAssembler {
         }
     }
 
-    /// On first start, holds back the first version of locally numbered zones until
-    /// `end_secondary_wait` is called.
+    /// On first start, holds back the first version of zones whose serials this server assigns,
+    /// until `end_secondary_wait` is called.
     fn begin_secondary_wait(&mut self) {
         self.awaits_secondaries = self.serials.is_unused();
     }
@@ -135,8 +138,8 @@ impl ZoneAssembler {
         open.cloned().collect()
     }
 
-    /// Records a secondary's answer, and returns whether the zone needs a new version to get ahead
-    /// of it.
+    /// Records the SOA serial that a secondary reported, and returns whether the zone needs a new
+    /// version to get ahead of that serial.
     fn secondary_answered(&mut self, server: SocketAddr, apex: &Name, serial: Option<u32>) -> bool {
         let is_ahead = self.serials.secondary_answered(server, apex, serial);
         if let Some(zone) = self.zones.get_mut(apex) {
@@ -145,19 +148,21 @@ impl ZoneAssembler {
         is_ahead
     }
 
-    /// Schedules a new version for the zones whose serial should catch up with the clock.
+    /// Schedules a new version for the zones whose time-based serial should be advanced to the
+    /// current time.
     fn catch_up(&mut self) {
         for (apex, zone) in &mut self.zones {
             zone.has_changed |= self.serials.catch_up(apex);
         }
     }
 
-    /// Returns the time at which the block was first served, which may have been before a reload.
+    /// Returns the time at which the server block was first served, which may have been before a
+    /// reload.
     fn started(&self) -> Instant {
         self.serials.started()
     }
 
-    /// Returns a receiver for the published versions.
+    /// Returns a receiver for the zone versions that are published for transfers and NOTIFY.
     fn published(&self) -> watch::Receiver<Arc<ZoneMap>> {
         self.served.versions()
     }
@@ -192,8 +197,8 @@ impl ZoneAssembler {
         changes.collect()
     }
 
-    /// Applies the current zones and local names. Queries see the change immediately; a numbered
-    /// version follows within `MIN_VERSION_INTERVAL`.
+    /// Applies the current zones and local names. Queries see the change immediately; a version
+    /// with a new serial is published within `MIN_VERSION_INTERVAL`.
     fn update(&mut self, now: ClockReading) -> ZoneUpdateResult {
         let replaced_zones = self.sync_zones();
         let mut touched = self.sync_names(&replaced_zones);
@@ -433,8 +438,8 @@ impl AssembledZone {
         }
     }
 
-    /// Returns whether the zone keeps the serial of its origin, because it is unsigned and has no
-    /// local names.
+    /// Returns whether the zone keeps the serial of its file or primary, because it is unsigned and
+    /// has no local names.
     fn has_own_serial(&self) -> bool {
         self.origin.serial_source != SerialSource::Clock
             && self.signer.is_none()
@@ -445,5 +450,5 @@ impl AssembledZone {
 /// The minimum time between two versions of a zone.
 const MIN_VERSION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The interval at which a held-back version is reconsidered.
+/// The interval at which a postponed zone version is checked again for publishing.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);

@@ -7,14 +7,14 @@ use tokio::time::Instant;
 /// A simultaneous reading of the monotonic clock and the wall clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClockReading {
-    /// The monotonic time, for pacing versions.
+    /// The monotonic time, used to limit how often new zone versions are published.
     pub(crate) instant: Instant,
-    /// The Unix time in seconds, for serials.
+    /// The Unix time in seconds, used for SOA serials.
     pub(crate) seconds: u32,
 }
 
 impl ClockReading {
-    /// Reads the clocks.
+    /// Reads the monotonic clock and the wall clock.
     #[expect(clippy::disallowed_methods, reason = "this is a shell")]
     pub(crate) fn now() -> Self {
         let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH);

@@ -8,7 +8,7 @@ use portolan_proto::Name;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ZoneCoverage {
     zones: HashSet<Name>,
-    /// The names above the zones.
+    /// The ancestor names of the zone apexes.
     ancestors: HashSet<Name>,
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct DirectiveZones {
 /// The source of a zone's SOA serials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum SerialSource {
-    /// The serials of the zone's origin, such as its file, as long as they increase.
+    /// The serials from the zone's data source, such as its zone file, as long as they increase.
     #[default]
     Origin,
     /// The clock, in seconds of Unix time.

@@ -26,7 +26,7 @@ pub(crate) struct ZoneFileTasks {
     running: Mutex<ZoneFileIndex>,
     /// Tracks the tasks that watch the files.
     tasks: TaskTracker,
-    /// Cancels all those tasks.
+    /// Cancels all tasks that watch zone files.
     stop: CancellationToken,
 }
 
@@ -34,7 +34,8 @@ pub(crate) struct ZoneFileTasks {
 #[derive(Default)]
 struct ZoneFileIndex {
     by_zones: BTreeMap<Vec<Name>, Vec<Weak<RunningZoneFiles>>>,
-    /// The number of insertions after which the entries of ended directives are removed.
+    /// The number of insertions left until the entries of stopped directives are removed from the
+    /// index.
     until_cleanup: usize,
 }
 

@@ -3,7 +3,8 @@
 use portolan_proto::Name;
 use portolan_tsig::TsigVerifyError;
 
-/// Returns the subject of the problems of a name or zone: the name without its final dot.
+/// Returns the label under which problems with a name or zone are reported: the name without its
+/// final dot.
 pub(crate) fn subject(name: &Name) -> String {
     match name.is_root() {
         true => name.to_string(),

@@ -44,7 +44,7 @@ pub(crate) struct SecondaryTasks {
 struct RunningSecondary {
     identity: SecondaryIdentity,
     zone_set: Arc<SecondaryZoneSet>,
-    /// The IDs (keys and view) of the server blocks that have used these zones.
+    /// The IDs (Corefile keys and view name) of the server blocks that have used these zones.
     blocks: Mutex<BTreeSet<String>>,
     /// Whether these zones have been registered with the readiness check.
     gates_readiness: AtomicBool,

@@ -47,7 +47,7 @@ pub struct ZoneServices {
     table: Arc<RecordTable>,
     /// The table builder, which signals changes to the table.
     builder: BuilderHandle,
-    /// The serials assigned so far.
+    /// The SOA serials assigned to zones so far.
     serials: SerialRegistry,
     /// The shared state of `transfer` directives.
     transfers: TransferServices,
@@ -75,7 +75,7 @@ pub struct ZoneDirectives<'a> {
     pub dnssec: Option<&'a Located<Dnssec>>,
     /// Whether the block has a source whose names are added and removed at run time.
     pub has_dynamic_names: bool,
-    /// The keys of the block.
+    /// The server block's keys: the zones and ports in its Corefile header.
     pub keys: &'a [Located<ServerBlockKey>],
     /// The name of the block's view, or an empty string.
     pub view: &'a str,
@@ -85,7 +85,7 @@ pub struct ZoneDirectives<'a> {
 
 /// The local name sources of a block, which are merged into its zones.
 pub struct LocalNames<'a> {
-    /// The table layers of the block, in lookup order.
+    /// The record table layers (one per directive) of the server block, in lookup order.
     pub layers: &'a [LocalLayer],
     /// The sources of the block's answering `k8s_gateway` directives, in order.
     pub gateways: Vec<Arc<KubernetesHandle>>,
@@ -99,7 +99,7 @@ pub struct LocalNames<'a> {
 pub struct BlockZones {
     /// The handler of outgoing zone transfers, if the block has a `transfer` directive.
     pub transfers: Option<Arc<TransferHandler>>,
-    /// The zones, for the console.
+    /// The zones currently served, for display in the web console.
     pub active: ActiveZones,
     /// The stage that answers queries from the zones.
     pub stage: Arc<dyn Stage>,

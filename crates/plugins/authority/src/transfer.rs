@@ -40,8 +40,8 @@ pub(crate) struct TransferServices {
     notifies: IntCounterVec,
     /// The expiry time metrics of secondary zones.
     expires: ExpiryMetrics,
-    /// The journals of each block, indexed by its keys and bind addresses so that they survive a
-    /// reload.
+    /// The IXFR journals of each server block, indexed by its Corefile keys (zones and ports) and
+    /// bind addresses so that they survive a reload.
     journals: Mutex<BTreeMap<String, Weak<ArcSwap<JournalSet>>>>,
 }
 
@@ -51,7 +51,8 @@ pub(crate) struct TransferredZones {
     pub(crate) served: ServedZones,
     /// Zones at or below these names are always transferred in full, never incrementally.
     pub(crate) always_axfr: Vec<Name>,
-    /// The block's keys and bind addresses, which identify its journals across reloads.
+    /// The server block's Corefile keys (zones and ports) and bind addresses, which identify its
+    /// IXFR journals across reloads.
     pub(crate) endpoint_id: String,
 }
 

@@ -14,13 +14,14 @@ use portolan_server::{DnsRequest, Stage, StageResult};
 pub(crate) use self::setup::{FORM, setup};
 use crate::install::{Handlers, InstallContext};
 
-/// The settings of the `erratic` directive. Responses are numbered from 0, and an amount of 0
-/// disables that behavior.
+/// The settings of the `erratic` directive, which drops, truncates or delays responses to test
+/// clients. Responses are numbered from 0, and a value of 0 disables the corresponding fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErraticSettings {
     /// One in this many queries gets no response.
     pub drop: u32,
-    /// Responses whose number has no bit in common with this are marked as truncated.
+    /// A bit mask: a response is marked as truncated if its sequence number has none of these bits
+    /// set. 0 disables truncation.
     pub truncate: u32,
     /// One in this many responses is delayed.
     pub delay: u32,

@@ -22,8 +22,8 @@ pub struct HeaderChanges {
     pub response: HeaderBits,
 }
 
-/// The DNS header flags to set and to clear, as bit masks. It is the filter for both queries and
-/// responses.
+/// The DNS header flags to set and to clear, as bit masks. The type serves as both a query filter
+/// and a response filter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeaderBits {
     /// The flags to set.

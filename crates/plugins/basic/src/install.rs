@@ -37,7 +37,7 @@ pub struct Handlers {
 /// were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResponsePhase {
-    /// Removes whole sections, so that later filters have less to do.
+    /// The phase that removes whole message sections, so that later filters have less to do.
     Trim,
     /// Changes flags, or reorders or selects records.
     Edit,
@@ -111,7 +111,7 @@ pub struct CounterRegistry {
 }
 
 impl CounterRegistry {
-    /// Creates an empty set of families that are exported through `registry`.
+    /// Creates an empty set of counter families that are exported through `registry`.
     pub fn new(registry: &Registry) -> Self {
         Self {
             registry: registry.clone(),
@@ -119,7 +119,8 @@ impl CounterRegistry {
         }
     }
 
-    /// Returns the family `name`. Fails if another part of the program has registered that name.
+    /// Returns the Prometheus counter family `name`, registering it on first use. Fails if another
+    /// part of the program has registered that name.
     pub(crate) fn family(
         &self,
         name: &'static str,

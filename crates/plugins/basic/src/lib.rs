@@ -43,7 +43,7 @@ pub use pattern::Pattern;
 // The directives are parsed, listed and installed in this order. `Vec` marks one that may be
 // repeated.
 list::directives! {
-    /// The directives that see a query before any stage does.
+    /// The directives that filter a query before any directive can answer it.
     QueryFilters {
         /// The maximum size of a UDP response, in octets.
         bufsize: Option<u16>,
@@ -58,7 +58,8 @@ list::directives! {
     ResponseFilters {
         /// The order of addresses in an answer.
         loadbalance: Option<loadbalance::LoadBalance>,
-        /// `minimal`: answers without their authority and additional sections.
+        /// Set if the `minimal` directive is present, which strips the authority and additional
+        /// sections from answers.
         minimal: Option<()>,
         /// The synthesis of IPv6 addresses from IPv4 addresses.
         dns64: Option<dns64::Dns64>,

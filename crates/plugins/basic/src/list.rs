@@ -10,13 +10,15 @@ macro_rules! directives {
         use portolan_corefile::position::SourcePosition;
         use portolan_corefile::scope::BlockSetup;
 
-        /// The settings of the small directives in one server block.
+        /// The settings of this crate's directives, such as `acl` and `rewrite`, in one server
+        /// block.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct BasicDirectives {
             $($($(#[$doc])* pub $module: $count<Located<$settings>>,)+)+
         }
 
-        /// A run of small directives that are adjacent in the order of all directives.
+        /// A group of this crate's directives that are adjacent in the server's fixed directive
+        /// order.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum DirectiveGroup {
             $($(#[$group_doc])* $group,)+

@@ -55,7 +55,7 @@ enum LocalhostName {
     Loopback,
     /// The apex of a reverse zone.
     Apex,
-    /// A name in a reverse zone that does not exist.
+    /// A nonexistent name within one of the reverse zones.
     Nonexistent,
 }
 
@@ -166,7 +166,7 @@ fn soa() -> Vec<u8> {
 /// `localhost.` in wire form.
 const LOCALHOST: &[u8] = b"\x09localhost\0";
 
-/// One week, because these names never change.
+/// The TTL of the `localhost` records in seconds: one week, because these names never change.
 const TTL: u32 = 604_800;
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::install::{Handlers, InstallContext, ResponsePhase};
 pub(crate) const FORM: DirectiveForm =
     DirectiveForm::new("nsid [NAME]").arguments(&[ArgumentForm::words("name")]);
 
-/// The server identifier, or `None` for the host name.
+/// The server identifier sent in the NSID option, or `None` to use the host name.
 pub type ServerId = Option<String>;
 
 pub(crate) fn note(name: &ServerId) -> String {

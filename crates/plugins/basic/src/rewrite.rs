@@ -40,7 +40,7 @@ pub enum RewriteAction {
     Ttl(NameMatch, TtlRange),
     /// Changes the targets of CNAME records in the response.
     Alias(AliasRewrite),
-    /// Adds, changes or removes an EDNS option in the query sent to upstreams.
+    /// Adds, changes or removes an EDNS option in the query sent to upstream servers.
     Option(OptionRewrite),
     /// Replaces the first response code with the second.
     Rcode(NameMatch, Rcode, Rcode),
@@ -65,9 +65,9 @@ pub struct NameRewrite {
 /// A rule that changes the targets of CNAME records in a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AliasRewrite {
-    /// The targets that the rule matches.
+    /// The CNAME targets that the rule matches.
     pub from: NameMatch,
-    /// The replacement for the matched part.
+    /// The replacement for the matched part of the CNAME target.
     pub to: String,
 }
 
@@ -270,7 +270,8 @@ fn expand_template(pattern: &Regex, to: &str, name: &str) -> Option<String> {
 }
 
 impl ResponseChanges {
-    /// Records a change. Always returns `true`, so that it can be chained after a rule's condition.
+    /// Records a change to make to the response. Always returns `true`, so that it can be chained
+    /// after a rule's condition.
     fn push(&mut self, change: ResponseChange) -> bool {
         self.changes.push(change);
         true

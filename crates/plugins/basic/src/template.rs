@@ -179,7 +179,8 @@ impl TemplateStage {
 /// The capture groups of a pattern, keyed by both number and name.
 type CaptureGroups = Vec<(String, String)>;
 
-/// Builds the data that `.` refers to in a template. Returns `None` if it is too large.
+/// Builds the query data that `.` refers to in a Go template. Returns `None` if the data is too
+/// large.
 fn data(
     request: &DnsRequest<'_>,
     zone: &Name,

@@ -6,54 +6,60 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use portolan_table::{ChangeBatch, DesiredState, LayerId, SourceFeed};
 use tokio::sync::{Notify, mpsc};
 
-/// A handle that connects a directive's table layers to the cluster: local records are sent to the
-/// other members, and their records are added to the layers.
+/// A handle that connects a directive's record table layers to the cluster: local records are sent
+/// to the other members, and their records are added to the layers.
 ///
-/// Dropping the handle stops both directions. Rows of other members stay in the layers.
+/// Dropping the handle stops both directions. Records of other members stay in the layers.
 #[derive(Debug)]
 pub struct LayerAttachment(Arc<AttachmentState>);
 
-/// A table layer together with the feed of its local records.
+/// A record table layer (the records of one directive), with a subscription to its local records.
 #[derive(Clone, Debug)]
 pub struct LayerFeed {
-    /// The ID of the layer in the record table.
+    /// The ID of the directive's layer in the record table.
     pub layer: LayerId,
-    /// The current records of the layer's local sources.
+    /// The current records that this server's own sources supply to the record table layer.
     pub feed: SourceFeed,
 }
 
-/// The state of an attachment that is shared with the cluster task.
+/// The state that a `LayerAttachment`, which connects record table layers to the cluster, shares
+/// with the cluster task.
 #[derive(Debug)]
 pub(crate) struct AttachmentState {
-    /// The layer of explicitly configured names.
+    /// The record table layer that holds explicitly configured names.
     pub(crate) written: LayerFeed,
-    /// The layer of names that are derived from patterns.
+    /// The record table layer that holds names derived from name patterns.
     pub(crate) derived: LayerFeed,
     /// The channel that carries other members' records to the table.
     pub(crate) table: mpsc::Sender<ChangeBatch>,
     /// The records that local sources want published to external DNS servers.
     pub(crate) desired: DesiredState,
     stage: Mutex<AttachmentStage>,
-    /// Notifies the cluster task when the stage advances.
+    /// Notifies the cluster task when the `AttachmentStage` advances.
     changed: Arc<Notify>,
 }
 
-/// The lifecycle stage of a layer attachment.
+/// The lifecycle stage of the connection between a directive's record table layers and the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AttachmentStage {
-    /// The attachment may still be discarded, so its records are not announced.
+    /// The connection to the cluster may still be discarded, so local records are not yet announced
+    /// to other members.
     #[default]
     Preparing,
-    /// The attachment's records are announced as this member's.
+    /// The records of the attached record table layers are announced to the cluster as this
+    /// member's.
     Published,
-    /// The records are announced, and the first sync of all sources has finished.
+    /// The records are announced to the cluster, and all local sources have finished their initial
+    /// sync.
     Complete,
-    /// The attachment was dropped.
+    /// The `LayerAttachment` handle was dropped, so records are no longer exchanged with the
+    /// cluster.
     Detached,
 }
 
 impl LayerAttachment {
-    /// Creates an attachment for the layers of explicit and derived names.
+    /// Creates the handle that connects the record table layers of explicit and of pattern-derived
+    /// names to the cluster.
     pub(crate) fn new(
         written: LayerFeed,
         derived: LayerFeed,
@@ -70,8 +76,8 @@ impl LayerAttachment {
         }))
     }
 
-    /// Announces this attachment's records as this member's, replacing those of the previously
-    /// published attachment.
+    /// Announces the records of the attached record table layers to the cluster as this member's,
+    /// replacing those of the previously published `LayerAttachment`.
     pub fn publish(&self) {
         self.0.advance(AttachmentStage::Published);
     }
@@ -82,7 +88,7 @@ impl LayerAttachment {
         self.0.desired.clone()
     }
 
-    /// Marks the first sync of all sources as finished.
+    /// Marks the initial sync of all local record sources as finished.
     pub fn complete(&self) {
         self.0.advance(AttachmentStage::Complete);
     }

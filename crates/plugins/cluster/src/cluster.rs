@@ -23,8 +23,8 @@ use crate::versions::ZoneVersionExchange;
 
 /// A handle to the running cluster member.
 ///
-/// The member has its own thread and runtime, so no query ever waits for the network or the
-/// membership layer.
+/// The member has its own thread and runtime, so no query ever waits for the network or the gossip
+/// protocol.
 #[derive(Debug)]
 pub struct ClusterHandle {
     shared: Arc<ClusterShared>,
@@ -35,9 +35,10 @@ pub struct ClusterHandle {
     /// Makes the member leave the cluster when cancelled.
     stop: CancellationToken,
     task: Mutex<Option<JoinHandle<()>>>,
-    /// Closed once the task has ended.
+    /// A channel that is closed once the cluster task has ended.
     ended: Mutex<std::sync::mpsc::Receiver<()>>,
-    /// Declared last, so that it is dropped after the other fields.
+    /// The runtime of the cluster task. It is declared last, so that it is dropped after the other
+    /// fields.
     _runtime: BackgroundRuntime,
 }
 
@@ -125,8 +126,9 @@ impl ClusterHandle {
         })
     }
 
-    /// Attaches the layers of explicit and derived names. Records of other members are sent to
-    /// `table` immediately; local records are announced once the attachment is published.
+    /// Connects the record table layers of explicit and of pattern-derived names to the cluster.
+    /// Records of other members are sent to `table` immediately; local records are announced once
+    /// `publish` is called on the returned handle.
     pub fn attach(
         &self,
         written: LayerFeed,
@@ -159,13 +161,14 @@ impl ClusterHandle {
         self.shared.versions.clone()
     }
 
-    /// Returns the channels through which publishers take part in leader election.
+    /// Returns the channels through which `publish` directives elect the member that writes to each
+    /// external DNS server.
     pub fn election(&self) -> PublisherElection {
         self.shared.election.clone()
     }
 
-    /// Returns the channels for sending this server's votes on the health of pool targets and for
-    /// receiving the cluster's tally.
+    /// Returns the channels for sending this server's health check results for `pool` targets to
+    /// the cluster, and for receiving the tally of the other members' results.
     pub fn votes(&self) -> (watch::Sender<HealthBallot>, watch::Receiver<PeerVotes>) {
         (self.shared.ballot.clone(), self.shared.count.subscribe())
     }
@@ -180,7 +183,8 @@ impl ClusterHandle {
         self.settings.send_replace(settings);
     }
 
-    /// Announces the departure to the other members and stops. Attached layers keep their rows.
+    /// Announces the departure to the other members and stops. Records received from them stay in
+    /// the record table.
     pub async fn leave(&self) {
         self.stop.cancel();
         let task = self
@@ -205,8 +209,8 @@ impl Drop for ClusterHandle {
     }
 }
 
-/// Retries building the task until there is an address to advertise. `error` is the failure of the
-/// first attempt.
+/// Retries creating the cluster task until this machine has an address to advertise. `error` is the
+/// failure of the first attempt.
 async fn build_when_network_is_up<B>(
     config: &ClusterConfig,
     mut error: ClusterStartError,

@@ -15,36 +15,38 @@ use crate::features::{is_derived, is_standby};
 use crate::member::MemberId;
 use crate::problems;
 
-/// An index of the derived service names that do not include their project, used to report
-/// collisions between members.
+/// An index of the pattern-derived names of Docker Compose services that do not include the project
+/// name, used to report collisions between cluster members.
 #[derive(Debug, Default)]
 pub(crate) struct NameCollisionDetector {
-    /// The sources that have each name.
+    /// For each DNS name, the record sources (containers) that claim it.
     holders: BTreeMap<Name, BTreeMap<MemberSourceKey, ServiceClaim>>,
-    /// The names of each source.
+    /// The DNS names that each record source claims.
     names: BTreeMap<MemberSourceKey, Vec<Name>>,
     /// The names that are reported as problems.
     reported: BTreeSet<Name>,
     reporter: ProblemReporter,
 }
 
-/// The identity of a source: its member (`None` for this one) and its key.
+/// The cluster-wide identity of a record source: its member (`None` for this one) and its key
+/// within that member.
 type MemberSourceKey = (Option<MemberId>, u64);
 
-/// The project and record data of a Compose service that has a given name.
+/// The Docker Compose project and record data of a service that claims a DNS name.
 #[derive(Debug)]
 struct ServiceClaim {
     project: String,
     data: Vec<Rdata>,
 }
 
-/// A name that a local service shares with another project's service on another member.
+/// A DNS name that a local Docker Compose service shares with another project's service on another
+/// cluster member.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NameCollision {
     pub(crate) name: Name,
-    /// The local project and the remote one.
+    /// The names of the local and the remote Docker Compose project.
     pub(crate) projects: [String; 2],
-    /// The other member.
+    /// The cluster member that runs the colliding remote service.
     pub(crate) member: MemberId,
 }
 
@@ -139,7 +141,7 @@ impl NameCollisionDetector {
 }
 
 impl NameCollision {
-    /// Returns a pattern that would give the services distinct names.
+    /// Returns a name pattern that would give the colliding services distinct DNS names.
     pub(crate) fn suggested_pattern(&self) -> String {
         let above = self.name.parent().map(|above| above.to_string());
         let above = above.unwrap_or_default();

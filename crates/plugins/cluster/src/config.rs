@@ -32,7 +32,8 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// Returns the part of the configuration by which a reload recognizes a running member.
+    /// Returns the part of the configuration that a reload compares to decide whether the running
+    /// cluster member can be kept.
     #[must_use]
     pub fn identity(&self) -> Self {
         Self {
@@ -61,7 +62,7 @@ pub struct ClusterSettings {
     /// The encryption keys: the first encrypts, and any of them decrypts. Empty means plaintext.
     /// Turning encryption on or off requires a restart.
     pub secrets: Vec<ClusterSecret>,
-    /// The limits on the records of members.
+    /// The limits on which records cluster members may announce, and on how long they are kept.
     pub rules: ReplicationRules,
 }
 

@@ -37,14 +37,14 @@ pub struct ClusterOptions {
     pub bind_address: IpAddr,
     /// The address at which other members reach this one. Detected by default.
     pub advertise: Option<ClusterAddress>,
-    /// UDP port of discovery. Default 8889.
+    /// The UDP port on which members discover each other by broadcast. Default 8889.
     pub discovery_port: u16,
     /// Label that keeps clusters apart, 128 octets of printable ASCII at
     /// most. Not secret. Default empty.
     pub label: String,
     /// The networks that members' addresses must be in. Empty allows any.
     pub networks: Vec<IpNet>,
-    /// The limits on the records of members.
+    /// The limits on which records cluster members may announce, and on how long they are kept.
     pub rules: ReplicationRules,
     /// The secrets for cluster traffic: the first encrypts, and all of them decrypt. Empty means
     /// plaintext.
@@ -119,7 +119,8 @@ impl ClusterParser {
         Ok(())
     }
 
-    /// Applies the deprecated environment variable of Joyride 1.
+    /// Applies the deprecated cluster environment variable of version 1 of Joyride, the DNS server
+    /// that Portolan replaces.
     pub fn apply_legacy_environment(
         &mut self,
         scope: &mut DirectiveScope<'_>,

@@ -14,21 +14,22 @@ use crate::wire::SourceRecords;
 /// The set of optional protocol features that a member supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProtocolFeatures {
-    /// Records on standby. Members without this feature reject them, and would answer wrongly if
-    /// they treated them as ordinary records.
+    /// Support for standby records, which are served only while no other source has active records
+    /// for the name. Members without this feature reject them, and would answer wrongly if they
+    /// treated them as ordinary records.
     pub(crate) standby: bool,
-    /// Records of derived names. Members without this feature would let them override explicit
-    /// names.
+    /// Support for records whose names are derived from name patterns. Members without this feature
+    /// would let them override explicit names.
     pub(crate) derived: bool,
-    /// Messages about zone versions.
+    /// Support for messages that announce zone versions (serial and content digest).
     pub(crate) zones: bool,
-    /// Messages about the desired records for `publish`.
+    /// Support for messages about the records that `publish` should write to external DNS servers.
     pub(crate) desired_sets: bool,
-    /// Health votes, and records that are marked as down. Members without this feature get such
-    /// records as ordinary ones.
+    /// Support for sharing health check results, and for records that are marked as down. Members
+    /// without this feature get such records as ordinary ones.
     pub(crate) checks: bool,
-    /// Desired sets with provider-specific properties. Members without this feature get the sets
-    /// without the properties.
+    /// Support for DNS-provider-specific properties on the records to publish. Members without this
+    /// feature get those records without the properties.
     pub(crate) properties: bool,
 }
 
@@ -113,7 +114,8 @@ impl ProtocolFeatures {
         }
     }
 
-    /// Adds the features that are needed to understand `source`.
+    /// Returns these protocol features plus those that a member needs to understand the records of
+    /// `source`.
     pub(crate) fn with_needs_of(self, key: u64, source: &SourceRecords) -> Self {
         Self {
             standby: self.standby || source.rows.iter().any(is_standby),
@@ -156,12 +158,13 @@ impl ProtocolFeatures {
     }
 }
 
-/// Returns whether a row is on standby, which is encoded in the top bit of its TTL (RFC 2181 §8).
+/// Returns whether a record is on standby, that is, served only while no other source has active
+/// records for its name. This is encoded in the top bit of its TTL (RFC 2181 §8).
 pub(crate) fn is_standby(row: &RecordRow) -> bool {
     row.ttl > i32::MAX.cast_unsigned()
 }
 
-/// Returns whether a source key marks a source of derived names.
+/// Returns whether a record source's key marks it as supplying names derived from name patterns.
 pub(crate) fn is_derived(key: u64) -> bool {
     key & DERIVED_KEY_BIT != 0
 }

@@ -33,7 +33,7 @@ pub(crate) struct JoinScheduler {
     tried: BTreeMap<SocketAddr, Instant>,
     /// The time of the last successful attempt per address.
     succeeded: BTreeMap<SocketAddr, Instant>,
-    /// The members that were online in the last round.
+    /// The members that were online during the last round of join attempts.
     present: BTreeSet<MemberId>,
     /// The time at which a member last disappeared.
     lost: Option<Instant>,
@@ -47,10 +47,10 @@ struct KnownMember {
     seen: Instant,
 }
 
-/// Maximum number of addresses tried per round.
+/// Maximum number of addresses tried in one round of join attempts.
 const MAX_TRIES: usize = 16;
 
-/// The interval between rounds, jittered by ±25 %.
+/// The interval between rounds of join attempts, jittered by ±25 %.
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The minimum interval between two attempts on one address.
@@ -65,7 +65,8 @@ const DISCOVERY_TTL: Duration = Duration::from_secs(15);
 /// A member that has been missing for longer than this is retried less often.
 const FAST_RETRY_WINDOW: Duration = Duration::from_secs(3_600);
 
-/// The retry interval for long-missing members and for seeds that are aliases of a member.
+/// The interval between join attempts for long-missing members, and for seed addresses that lead to
+/// a member that advertises another address.
 const SLOW_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The time after which a missing member is forgotten.
@@ -104,8 +105,8 @@ impl JoinScheduler {
         self.seeds = addresses;
     }
 
-    /// Returns whether all `count` seeds have addresses and a member was found at each. A find is
-    /// remembered from one call to the next.
+    /// Returns whether all `count` seeds have addresses and a cluster member was found at each. A
+    /// member found during an earlier call still counts.
     pub(crate) fn has_met_seeds(&mut self, count: usize) -> bool {
         let is_met = |it: &&SocketAddr| {
             **it == self.own
@@ -240,7 +241,7 @@ impl JoinScheduler {
         tries
     }
 
-    /// Returns the jittered delay until the next round.
+    /// Returns the jittered delay until the next round of join attempts.
     pub(crate) fn pause(&mut self) -> Duration {
         ROUND_INTERVAL.mul_f64(self.rng.random_range(0.75..1.25))
     }

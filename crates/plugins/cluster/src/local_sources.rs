@@ -8,18 +8,20 @@ use portolan_table::{RecordRow, RecordSource};
 use crate::features::DERIVED_KEY_BIT;
 use crate::replication::LocalChange;
 
-/// The replication keys of the local sources that currently have records.
+/// The numeric keys that identify this server's record sources in cluster replication, for the
+/// sources that currently have records.
 #[derive(Debug, Default)]
 pub(crate) struct LocalSourceIds {
     keys: BTreeMap<RecordSource, u64>,
-    /// The last number assigned.
+    /// The last number assigned to a record source.
     last: u64,
-    /// The bits that are set in every key.
+    /// The flag bits set in every source key, which distinguish pattern-derived names from explicit
+    /// ones.
     key_bits: u64,
 }
 
 impl LocalSourceIds {
-    /// Creates the mapping for sources of derived names.
+    /// Creates the key mapping for record sources whose names are derived from name patterns.
     pub(crate) fn derived() -> Self {
         Self {
             key_bits: DERIVED_KEY_BIT,
@@ -51,7 +53,8 @@ impl LocalSourceIds {
         self.apply(gone.into_iter().chain(all).collect())
     }
 
-    /// Converts one changed source. Returns `None` if an unknown source is withdrawn.
+    /// Converts one changed record source into a replication change. Returns `None` if an unknown
+    /// source is withdrawn.
     fn change(&mut self, source: RecordSource, rows: Arc<[RecordRow]>) -> Option<LocalChange> {
         let origin = origin(&source).into();
         let key = if rows.is_empty() {

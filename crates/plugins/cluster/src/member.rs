@@ -21,7 +21,8 @@ pub struct MemberStatus {
     pub address: Option<String>,
     /// One of `self`, `alive`, `leaving`, `failed` and `silent`.
     pub state: String,
-    /// The epoch of the member's record set.
+    /// The epoch of the member's record set, which is incremented when its version numbers can no
+    /// longer be trusted.
     pub epoch: u64,
     /// The version of our copy of the member's record set.
     pub version: u64,
@@ -29,7 +30,7 @@ pub struct MemberStatus {
     pub records: usize,
     /// Whether at least some of the member's records are served.
     pub served: bool,
-    /// Whether the member's first sync has finished.
+    /// Whether the member has finished the initial sync of its own record sources.
     pub complete: bool,
 }
 

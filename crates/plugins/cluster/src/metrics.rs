@@ -18,18 +18,18 @@ pub struct ClusterMetrics {
     members: IntGaugeVec,
     /// Records by member.
     records: IntGaugeVec,
-    /// Version of the set by member.
+    /// The version of each member's record set, labeled by member.
     version: IntGaugeVec,
     /// Detected pairs of members with the same name.
     pub(crate) name_clashes: IntCounter,
     pub(crate) joined: IntCounter,
     /// Members whose records were withdrawn, by reason.
     withdrawals: IntCounterVec,
-    /// Digests sent.
+    /// The number of anti-entropy digests (lists of record set versions) sent.
     pub(crate) digests: IntCounter,
-    /// Pull requests sent.
+    /// The number of requests sent for another member's record set.
     pub(crate) pulls: IntCounter,
-    /// Deltas that came out of order.
+    /// The number of incremental record set updates that arrived out of order.
     pub(crate) gaps: IntCounter,
     /// Messages that could not be decoded.
     pub(crate) bad_messages: IntCounter,
@@ -37,13 +37,15 @@ pub struct ClusterMetrics {
     pub(crate) refused_records: IntCounter,
     /// Our own records that exceed the per-member limit.
     unshared_records: IntGauge,
-    /// Items that the membership layer dropped or rejected, by kind.
+    /// The number of connections, datagrams and other items that the gossip layer dropped or
+    /// rejected, by kind.
     refused: IntCounterVec,
     /// Messages that could not be sent.
     pub(crate) send_errors: IntCounter,
     /// Attempts to join a member, by result.
     joins: IntCounterVec,
-    /// The time from learning that a set is outdated until it is current again.
+    /// The time from learning that our copy of a member's record set is outdated until it is
+    /// current again.
     pub(crate) convergence: Histogram,
     /// The per-cluster values from which the gauges are computed.
     gauge_state: Arc<Mutex<GaugeState>>,
@@ -64,7 +66,8 @@ struct GaugeState {
     clusters: BTreeMap<u64, ClusterStats>,
     /// The last cluster number assigned.
     last: u64,
-    /// The member names that currently have a records series, and those that have a version series.
+    /// The member names that currently have a time series in the record count gauge, and those that
+    /// have one in the version gauge.
     names: (BTreeSet<String>, BTreeSet<String>),
 }
 
@@ -73,11 +76,12 @@ struct GaugeState {
 struct ClusterStats {
     /// Members by state.
     states: BTreeMap<&'static str, i64>,
-    /// Records by name of the member.
+    /// The number of records of each member, by member name.
     records: BTreeMap<String, i64>,
-    /// Version by name of the member.
+    /// The record set version of each member, by member name.
     versions: BTreeMap<String, i64>,
-    /// Records that are not shared.
+    /// The number of our own records that are not replicated because they exceed the per-member
+    /// limit.
     unshared: i64,
 }
 
@@ -228,7 +232,7 @@ impl ClusterMetrics {
         }
     }
 
-    /// Counts a pull request that the rate limit dropped.
+    /// Counts a peer's request for a record set that the rate limit dropped.
     pub(crate) fn refused_pull(&self) {
         self.refused.with_label_values(&["pull"]).inc();
     }
@@ -299,7 +303,8 @@ impl ClusterGauges {
         self.families.update(&mut gauge_state);
     }
 
-    /// Sets the number of our own records that are not shared.
+    /// Sets the number of our own records that are not replicated because they exceed the
+    /// per-member limit.
     pub(crate) fn unshared(&self, records: usize) {
         let mut gauge_state = self.families.gauge_state();
         gauge_state

@@ -12,7 +12,7 @@ pub(crate) struct NoticeReporter {
 }
 
 impl NoticeReporter {
-    /// Logs and counts notices.
+    /// Logs replication events and counts them in the metrics.
     pub(crate) fn report(&self, notices: Vec<ReplicationNotice>) {
         for notice in notices {
             self.report_one(notice);

@@ -33,11 +33,12 @@ pub(crate) const PLUGIN: &str = "docker-cluster";
 
 /// The most likely reason why a member has no peers.
 pub(crate) enum IsolationCause<'a> {
-    /// The peer at this address has other settings.
+    /// The peer at this address was refused because its cluster settings, such as the label or
+    /// secret, differ from ours.
     Refused(IpAddr, PeerMismatch),
     /// This seed cannot be joined, with the error.
     SeedUnreachable(SocketAddr, String),
-    /// This seed has no address.
+    /// The host name of this seed (a configured member to join) resolves to no address.
     SeedUnresolved(&'a Seed),
     /// The seeds lead only to this member.
     NoOtherSeed,

@@ -80,8 +80,8 @@ pub(crate) const MAX_GOSSIP: usize = 1_250;
 /// Maximum number of tracked members.
 pub(crate) const MAX_MEMBERS: usize = 256;
 
-/// A longer gap between calls means that this process was suspended. That time is not held against
-/// other members.
+/// A gap between calls to the replication state machine that is longer than this means that this
+/// process was suspended. Such a gap does not count toward other members' timeouts.
 const SUSPEND_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// The replication state machine of one member, holding its own records and those of all others.
@@ -98,9 +98,10 @@ pub(crate) struct ReplicationState {
     unshared: (usize, usize),
     /// Our records that fail validation and are not shared, by source.
     own_refusals: BTreeMap<u64, RejectionCounts>,
-    /// The desired sets of all members, for publishers.
+    /// The records that each member wants published to external DNS servers, and the state of their
+    /// exchange.
     desired_sets: DesiredSetExchange,
-    /// The members' votes on the health of pool targets.
+    /// Each member's health check results for `pool` targets, and the state of their exchange.
     ballots: BallotExchange,
     beat: u64,
     /// Whether we have announced that we are leaving.
@@ -115,9 +116,11 @@ pub(crate) struct ReplicationState {
     /// Members that others have mentioned but whose join event has not arrived yet, with the time
     /// of the first mention.
     awaited: BTreeMap<MemberId, Instant>,
-    /// Pull requests that arrived before their sender's join event, with their arrival time.
+    /// Requests for a record set that arrived before their sender's join event, with their arrival
+    /// time.
     early_pulls: VecDeque<(Instant, PullRequest)>,
-    /// The last member in the previous digest.
+    /// The last member listed in the previous anti-entropy digest; the next digest continues after
+    /// it.
     cursor: Option<MemberId>,
     /// The time of the next heartbeat.
     beat_at: Instant,
@@ -179,7 +182,7 @@ impl ReplicationState {
         actions
     }
 
-    /// Marks this member's first sync as finished.
+    /// Marks the initial sync of this member's own record sources as finished.
     pub(crate) fn complete(&mut self, now: Instant) -> ReplicationActions {
         let mut actions = self.begin(now);
         self.own.set_complete(now);
@@ -253,8 +256,8 @@ impl ReplicationState {
         actions
     }
 
-    /// Returns our side of a push/pull exchange: a digest of all known sets. The peer sends the
-    /// same, so neither needs a reply.
+    /// Returns our side of a push/pull exchange: a digest of the versions of all known record sets.
+    /// The peer sends the same, so neither needs a reply.
     pub(crate) fn exchange(&self) -> Bytes {
         self.full_digest()
     }
@@ -332,8 +335,8 @@ impl ReplicationState {
         (stamp.epoch, stamp.version)
     }
 
-    /// Returns whether we have the sets of all online and awaited members, and know of no newer
-    /// version of any.
+    /// Returns whether we have the record sets of all members that are online or expected to join,
+    /// and know of no newer version of any.
     pub(crate) fn is_settled(&self) -> bool {
         let is_settled =
             |member: &RemoteMember| member.set.is_known() && member.pending_pull.is_none();
@@ -348,8 +351,8 @@ impl ReplicationState {
         self.awaited.is_empty() && online.all(is_ready)
     }
 
-    /// Starts handling an input: records the time, and extends the other members' leases by any
-    /// time that this process was suspended.
+    /// Starts handling an input: records the time, and extends the other members' heartbeat
+    /// timeouts by any time that this process was suspended.
     fn begin(&mut self, now: Instant) -> ReplicationActions {
         let gap = now.saturating_duration_since(self.called);
         self.called = self.called.max(now);

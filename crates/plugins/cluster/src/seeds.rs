@@ -11,7 +11,8 @@ use tokio::time::timeout;
 
 use crate::config::Seed;
 
-/// A resolver for seeds that remembers the last results. Clones share their state.
+/// A resolver for the host names of seeds (configured members to join) that remembers the last
+/// results. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SeedResolver {
     known: Arc<Mutex<BTreeMap<Seed, SeedState>>>,

@@ -18,16 +18,18 @@ use crate::versions::ZoneVersionExchange;
 /// The state that the cluster task shares with its handle.
 #[derive(Debug)]
 pub(crate) struct ClusterShared {
-    /// The attached layers, in the order of attachment.
+    /// The record table layers that are connected to the cluster, in the order in which they were
+    /// connected.
     pub(crate) layers: Mutex<Vec<Arc<AttachmentState>>>,
-    /// Notifies the task that a layer or its sources have changed.
+    /// Notifies the cluster task that a record table layer or its sources have changed.
     pub(crate) changed: Arc<Notify>,
     pub(crate) versions: ZoneVersionExchange,
-    /// The channels through which publishers offer jobs and learn the election results.
+    /// The channels through which `publish` directives offer to run publishing jobs and learn which
+    /// member was elected for each.
     pub(crate) election: PublisherElection,
-    /// This server's votes on the health of pool targets.
+    /// This server's health check results for `pool` targets, to be sent to the other members.
     pub(crate) ballot: watch::Sender<HealthBallot>,
-    /// The tally of the other members' votes.
+    /// The tally of the other members' health check results for `pool` targets.
     pub(crate) count: watch::Sender<PeerVotes>,
     /// The current status of all members.
     pub(crate) members: ArcSwap<Vec<MemberStatus>>,
@@ -39,7 +41,7 @@ impl ClusterShared {
     }
 }
 
-/// Reports why membership does not start.
+/// Reports the reason why the cluster member cannot start.
 pub(crate) fn report_not_started(
     reporter: &ProblemReporter,
     config: &ClusterConfig,

@@ -56,23 +56,24 @@ pub(crate) struct ClusterTask {
     gossip: Arc<GossipNode>,
     /// Events from the membership layer.
     events: mpsc::Receiver<gossip::GossipEvent>,
-    /// Our digest for push/pull exchanges.
+    /// Our encoded digest of record set versions, for memberlist's push/pull exchanges.
     exchange: Arc<ArcSwap<Bytes>>,
     /// The time at which `exchange` and the member status were last refreshed.
     refreshed_at: Instant,
     /// Whether anything has changed since the last refresh.
     is_dirty: bool,
-    /// The keys of our sources of explicit names.
+    /// The replication keys of our record sources with explicitly configured names.
     locals: LocalSourceIds,
-    /// The keys of our sources of derived names.
+    /// The replication keys of our record sources with names derived from name patterns.
     derived: LocalSourceIds,
     /// Detects derived names that collide with those of other members.
     collisions: NameCollisionDetector,
-    /// The layers that have received the other members' records.
+    /// The record table layers that have already been sent the other members' records.
     known: Vec<Arc<AttachmentState>>,
-    /// The layer whose sources are announced as ours.
+    /// The record table layer whose local records are announced to the cluster, or `None` if there
+    /// is none yet.
     published: Option<AnnouncedLayer>,
-    /// The desired records of our sources, for `publish`.
+    /// The records that our sources want `publish` to write to external DNS servers.
     local_desired: LocalDesired,
     joiner: JoinScheduler,
     /// The results of join attempts.
@@ -329,7 +330,8 @@ impl ClusterTask {
         self.recover().await;
     }
 
-    /// Sends our votes on pool targets to other members, and passes their tally to our pools.
+    /// Sends our health check results for `pool` targets to other members, and passes the tally of
+    /// theirs to our pools.
     async fn share_votes(&mut self, has_voted: bool) {
         let ballot = has_voted.then(|| self.shared.ballot.borrow().clone());
         let actions = self.replication.vote(ballot, now());
@@ -341,7 +343,8 @@ impl ClusterTask {
         }
     }
 
-    /// Refreshes the exchange digest, gauges, problems and member status.
+    /// Refreshes the digest for push/pull exchanges, the gauges, the reported problems and the
+    /// member status.
     fn refresh(&mut self) {
         self.refreshed_at = Instant::now();
         self.is_dirty = false;
@@ -357,7 +360,7 @@ impl ClusterTask {
         self.shared.members.store(Arc::new(members.collect()));
     }
 
-    /// Sends our `Bye` and stops the membership layer.
+    /// Sends our leave notice (`Bye`) to the other members and stops the gossip layer.
     async fn leave(&mut self) {
         let actions = self.replication.leave(now());
         self.perform(actions).await;

@@ -44,9 +44,10 @@ struct LocalZoneVersions {
     versions: BTreeMap<Name, (u32, u64)>,
     /// The zones whose current version has not been announced yet.
     unannounced: BTreeSet<Name>,
-    /// The last zone of the previous page of periodic announcements.
+    /// The last zone in the previous periodic announcement; the next one continues after it.
     cursor: Option<Name>,
-    /// This member's id, and the serial series that it chose under that id.
+    /// This member's ID, and the series of SOA serials that it chose under that ID so that its
+    /// serials differ from other members'.
     series: Option<(MemberId, u64)>,
 }
 
@@ -66,7 +67,8 @@ impl ZoneVersionExchange {
         }
     }
 
-    /// Returns the number of the serial series that this member uses.
+    /// Returns the number of this member's series of SOA serials, which keeps its serials distinct
+    /// from other members'.
     pub fn serial_series(&self) -> u64 {
         self.lock_own()
             .series
@@ -74,9 +76,9 @@ impl ZoneVersionExchange {
             .map_or(0, |(_, number)| *number)
     }
 
-    /// Chooses this member's serial series from its id. If two members collide, the one with the
-    /// higher id moves to a free series and keeps it even when the other disappears, since that may
-    /// only be a partition.
+    /// Chooses this member's series of SOA serials from its ID. If two members choose the same
+    /// series, the one with the higher ID moves to a free one and keeps it even when the other
+    /// disappears, since that may only be a partition.
     pub(crate) fn choose_serial_series(&self, me: &MemberId, members: &[&MemberId]) {
         let mut own = self.lock_own();
         let chosen = own.series.take().filter(|(id, _)| id == me);
@@ -116,7 +118,7 @@ impl ZoneVersionExchange {
         own.versions_of(zones)
     }
 
-    /// Returns the next page of zone versions to announce again.
+    /// Returns the next batch of zone versions for the periodic announcement to other members.
     pub(crate) fn next_page(&self) -> Vec<ZoneVersion> {
         let mut own = self.lock_own();
         let start = own.cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
@@ -161,13 +163,15 @@ impl LocalZoneVersions {
     }
 }
 
-/// Derives a member's default serial series from its id. Every member computes the same result.
+/// Derives a member's default series of SOA serials from its ID. Every member computes the same
+/// result.
 fn default_series(id: &MemberId) -> u64 {
     let octets = id.as_str().bytes().map(u64::from);
     octets.fold(0, |sum, octet| (sum * 37 + octet) % SERIES_COUNT)
 }
 
-/// The number of serial series that members can choose from.
+/// The number of distinct series of SOA serials that members can choose from, so that their serials
+/// do not collide.
 const SERIES_COUNT: u64 = 64;
 
 /// Maximum number of zones whose versions are announced.

@@ -65,13 +65,14 @@ pub(crate) enum Message {
     Restarted(RestartNotice),
     /// The zone versions that a member serves.
     Zones(ZoneAnnouncement),
-    /// A request for a member's desired set.
+    /// A request for the records that a member wants published to external DNS servers.
     DesiredSetRequest(DesiredSetRequest),
     /// The records that a member wants published.
     DesiredSet(DesiredSet),
-    /// The ballot versions that the sender holds.
+    /// A message that confirms the sender's health check results and requests the receiver's if
+    /// they have changed.
     Poll(BallotPoll),
-    /// A member's health votes on pool targets.
+    /// A member's health check results for the targets of `pool` directives.
     Votes(BallotMessage),
 }
 
@@ -80,7 +81,7 @@ pub(crate) enum Message {
 pub(crate) struct SetVersion {
     /// Incremented when the versions of the current epoch can no longer be trusted.
     pub(crate) epoch: u64,
-    /// The number of changes so far.
+    /// The number of changes to the record set so far.
     pub(crate) version: u64,
 }
 
@@ -184,7 +185,8 @@ pub(crate) struct ZoneAnnouncement {
     pub(crate) versions: Vec<ZoneVersion>,
 }
 
-/// A request to a member to send its desired set, now and after every change.
+/// A request that a member send the records that it wants published to external DNS servers, now
+/// and after every change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DesiredSetRequest {
     pub(crate) from: MemberId,
@@ -192,12 +194,12 @@ pub(crate) struct DesiredSetRequest {
     pub(crate) have: u64,
 }
 
-/// A message with everything that publishers need from one member: its desired records and the jobs
-/// that it offers to run.
+/// A message with everything that `publish` directives need from one member: the records that it
+/// wants written to external DNS servers, and the publishing jobs that it offers to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DesiredSet {
     pub(crate) from: MemberId,
-    /// The version of this desired set. A higher value is newer.
+    /// The version of this member's records to publish and job offers. A higher value is newer.
     pub(crate) version: u64,
     /// Whether `wanted` covers all of the member's sources.
     pub(crate) is_complete: bool,
@@ -206,32 +208,34 @@ pub(crate) struct DesiredSet {
     pub(crate) missing: Option<MemberId>,
     /// The publishing jobs that the sender can run.
     pub(crate) offers: JobOffers,
-    /// The desired records of the sender's sources. They are decoded as remote sources.
+    /// The records that the sender's sources want published to external DNS servers. The receiver
+    /// decodes the sources as remote ones.
     pub(crate) wanted: Arc<DesiredBySource>,
 }
 
-/// A message that confirms the sender's ballot, and requests the receiver's if there is a newer
-/// one.
+/// A message that confirms that the sender's health check results are still current, and requests
+/// the receiver's if they have changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BallotPoll {
     pub(crate) from: MemberId,
-    /// The version of the sender's ballot.
+    /// The version of the sender's health check results.
     pub(crate) version: u64,
-    /// The version of the receiver's ballot that the sender holds, or 0 for none.
+    /// The version of the receiver's health check results that the sender holds, or 0 for none.
     pub(crate) have: u64,
 }
 
-/// A message with a member's ballot: its health votes on pool targets.
+/// A message with a member's health check results (up, down or unknown) for the targets of `pool`
+/// directives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BallotMessage {
     pub(crate) from: MemberId,
-    /// The version of the ballot. A higher value is newer.
+    /// The version of these health check results. A higher value is newer.
     pub(crate) version: u64,
     pub(crate) ballot: HealthBallot,
 }
 
 impl DesiredSet {
-    /// Returns whether any desired record has provider-specific properties.
+    /// Returns whether any record to publish has properties specific to a DNS provider.
     fn has_properties(&self) -> bool {
         let mut records = self.wanted.values().flat_map(|records| records.iter());
         records.any(|record| record.provider_specific.is_some())
@@ -245,9 +249,11 @@ mod kind {
     pub(super) const PULL: u8 = 3;
     pub(super) const SNAPSHOT: u8 = 4;
     pub(super) const BYE: u8 = 5;
-    /// The last kind without a length prefix.
+    /// The code of a restart notice. It is the highest message kind whose fields have no length
+    /// prefix.
     pub(super) const RESTARTED: u8 = 6;
-    /// Sent only to members that advertise support, as are all higher kinds.
+    /// The code of a zone version announcement. Like all higher message kinds, it is sent only to
+    /// members that advertise support.
     pub(super) const ZONES: u8 = 7;
     pub(super) const DESIRED_SET_REQUEST: u8 = 8;
     pub(super) const DESIRED_SET: u8 = 9;
@@ -266,7 +272,8 @@ mod op {
 }
 
 impl BallotMessage {
-    /// The encoded size of a vote: the target's digest, then 0 for down, 1 for up or 2 for unknown.
+    /// The encoded size in octets of one health check result: the target's digest, then 0 for down,
+    /// 1 for up or 2 for unknown.
     pub(crate) const VOTE_SIZE: usize = 9;
 }
 

@@ -66,7 +66,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Vec<L
         .collect()
 }
 
-/// Describes the directive's effect on queries in one line.
+/// Returns a one-line description of the `dnstap` directive's effect on queries.
 pub fn note(dnstap: &Dnstap) -> String {
     format!("logs queries to {}", dnstap.endpoint)
 }

@@ -43,9 +43,9 @@ pub(crate) struct ClientExchange<'a> {
 /// The type of a dnstap message, as `Message.Type` in `dnstap.proto`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DnstapMessageType {
-    /// `CLIENT_QUERY`
+    /// A query received from a client: `CLIENT_QUERY` in `dnstap.proto`.
     Query = 5,
-    /// `CLIENT_RESPONSE`
+    /// A response sent to a client: `CLIENT_RESPONSE` in `dnstap.proto`.
     Response = 6,
 }
 
@@ -125,7 +125,7 @@ impl ProtobufWriter {
         }
     }
 
-    /// Appends an address.
+    /// Appends an IP address as a field of octets.
     fn address(&mut self, field: u64, address: IpAddr) {
         match address {
             IpAddr::V4(v4) => self.octets(field, &v4.octets()),
@@ -133,7 +133,8 @@ impl ProtobufWriter {
         }
     }
 
-    /// Appends seconds, and nanoseconds as the next field, of wire type `I32`.
+    /// Appends a timestamp as two fields: the seconds as `field`, and the nanoseconds as the next
+    /// field number, of wire type `I32`.
     fn time(&mut self, field: u64, time: SystemTime) {
         let time = time
             .duration_since(SystemTime::UNIX_EPOCH)

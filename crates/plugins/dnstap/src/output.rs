@@ -27,7 +27,7 @@ use crate::socket::CollectorConnection;
 pub struct DnstapOutputs {
     /// The outputs in use, by destination name.
     open: BTreeMap<String, Weak<DnstapOutput>>,
-    /// `portolan_dnstap_dropped_total`
+    /// The counter `portolan_dnstap_dropped_total`, of queries that could not be logged.
     dropped: IntCounter,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -56,7 +56,7 @@ struct FrameBuffer {
     batch: Mutex<FrameBatch>,
     /// Wakes the writer task when frames are added.
     filled: Notify,
-    /// Counts the exchanges that were dropped.
+    /// Counts the query and response pairs that were dropped instead of logged.
     dropped: IntCounter,
 }
 
@@ -64,7 +64,7 @@ struct FrameBuffer {
 #[derive(Debug, Default)]
 struct FrameBatch {
     frames: Vec<u8>,
-    /// The number of exchanges in `frames`.
+    /// The number of query and response pairs in `frames`.
     exchanges: u64,
 }
 
@@ -74,7 +74,7 @@ struct DnstapWriter {
     name: String,
     buffer: Arc<FrameBuffer>,
     is_failing: bool,
-    /// Holds the problem while the destination is failing.
+    /// Reports a problem for as long as writing to the destination fails.
     reporter: ProblemReporter,
     stop: CancellationToken,
 }
@@ -148,8 +148,8 @@ impl DnstapOutputs {
 }
 
 impl DnstapOutput {
-    /// Queues the frames of one exchange. They are dropped if the buffer would exceed `capacity`
-    /// bytes.
+    /// Queues the frames of one query and its response. They are dropped if the buffer would exceed
+    /// `capacity` bytes.
     pub(crate) fn send(&self, frames: &[u8], capacity: usize) {
         let mut batch = self.buffer.lock();
         if batch.frames.len() + frames.len() > capacity {

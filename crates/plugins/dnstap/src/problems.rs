@@ -8,7 +8,7 @@ use portolan_problems::{Problem, ProblemKind};
 
 pub(crate) const DNSTAP_FAILS: ProblemKind = ProblemKind::warning("dnstap_fails");
 
-/// Describes a file or collector that frames cannot be written to.
+/// Builds the problem report for a dnstap file or collector that frames cannot be written to.
 pub(crate) fn dnstap_fails(name: &str, is_file: bool, error: &io::Error) -> Problem {
     let remedy = match error.kind() {
         ErrorKind::PermissionDenied => "Let the server's user write to it.",

@@ -30,21 +30,23 @@ pub(crate) struct ContainerChecks {
     failing: watch::Sender<Vec<FailingCheck>>,
     /// The containers that have a check.
     containers: BTreeMap<RecordSource, CheckedContainer>,
-    /// The containers whose DNS names wait for the public address, with their container names.
+    /// The containers whose DNS records wait for this host's public IP address to be discovered,
+    /// with their container names.
     placeholders: BTreeMap<(RecordSource, LayerId), Arc<str>>,
     reporter: ProblemReporter,
 }
 
-/// A container that has a health check, with its rows and probed addresses.
+/// A container that has a health check, with its DNS records and probed addresses.
 #[derive(Default)]
 struct CheckedContainer {
     /// The container's name, escaped for logging.
     name: String,
-    /// The check from the labels. A service's check may change.
+    /// The health check that the container's labels request, if any. That of a Swarm service may
+    /// change.
     label: Option<LabelCheck>,
-    /// The container's rows in each layer, before any are marked as down.
+    /// The container's records in each record table layer, before any are marked as down.
     layers: Vec<SourceChange>,
-    /// The distinct addresses in these rows.
+    /// The distinct addresses in the container's records, each with its health.
     targets: Vec<CheckedAddress>,
 }
 
@@ -53,7 +55,7 @@ struct CheckedAddress {
     address: IpAddr,
     /// The probe, or the reason why the address is not probed.
     probe: Result<Arc<HealthProbe>, ProbeRefusal>,
-    /// Whether the rows with this address are marked as down.
+    /// Whether the records with this address are marked as down.
     is_down: bool,
 }
 
@@ -74,7 +76,8 @@ impl ContainerChecks {
         }
     }
 
-    /// Starts and stops probes to match `changes`, and marks the rows whose addresses are down.
+    /// Starts and stops health probes to match `changes`, and marks the records whose addresses are
+    /// down.
     pub(crate) fn apply(&mut self, changes: &mut [SourceChange], inventory: &ContainerInventory) {
         let mut interfaces: Option<Vec<IpAddr>> = None;
 
@@ -179,8 +182,8 @@ impl ContainerChecks {
 }
 
 impl CheckedContainer {
-    /// Replaces the rows of one layer and updates the targets, probing at most `max_probes`
-    /// addresses.
+    /// Replaces the container's records in one record table layer and updates the addresses to
+    /// check, probing at most `max_probes` of them.
     fn update_layer(
         &mut self,
         change: &SourceChange,
@@ -217,7 +220,7 @@ impl CheckedContainer {
     }
 
     /// Raises a problem for each address that is down and one for those that are not probed, and
-    /// adds their subjects to `subjects`.
+    /// adds the identifying subject of each problem to `subjects`.
     fn report(
         &self,
         source: &RecordSource,
@@ -299,7 +302,7 @@ impl CheckedContainer {
         has_changed
     }
 
-    /// Marks the rows whose addresses are down.
+    /// Marks the records in `change` whose addresses fail their health check as down.
     fn mark(&self, change: &mut SourceChange) {
         for row in &mut change.rows {
             if self
@@ -313,7 +316,8 @@ impl CheckedContainer {
     }
 }
 
-/// Returns the address of an A or AAAA row, unless it is a standby row.
+/// Returns the address of an A or AAAA record, or `None` for other types and for a standby
+/// (fallback) record.
 fn address_of(row: &RecordRow) -> Option<IpAddr> {
     match row.rdata {
         _ if row.is_standby() => None,

@@ -23,7 +23,7 @@ pub const DEFAULT_RECONCILE: Duration = Duration::from_mins(1);
 pub struct DockerConfig {
     /// The settings of the directive.
     pub settings: DockerSettings,
-    /// Layer that the records belong to.
+    /// The record table layer that the containers' records belong to.
     pub layer: LayerId,
     /// Cluster member, or engine, that the records are attributed to.
     pub member: Arc<str>,
@@ -34,10 +34,10 @@ pub struct DockerConfig {
     /// The current addresses of this host. Names point to them unless a container sets its own
     /// target.
     pub host_ips: watch::Receiver<Vec<IpAddr>>,
-    /// The number of engines with names that point to this host. Several engines may share the
-    /// counter.
+    /// The number of Docker engines with DNS names that point to this host's addresses. Several
+    /// engines may share the counter.
     pub host_users: watch::Sender<usize>,
-    /// The public address, which may change.
+    /// This host's public (Internet-facing) IP addresses, which may change.
     pub public: watch::Receiver<PublicAddresses>,
     /// The prober that runs the health checks requested by labels.
     pub prober: Option<HealthProber>,
@@ -45,9 +45,11 @@ pub struct DockerConfig {
     pub failing: watch::Sender<Vec<FailingCheck>>,
     /// The interval at which the container list is fetched to correct for missed events.
     pub reconcile: Duration,
-    /// The destination of the desired records for `publish`, or `None` if nothing is published.
+    /// The store for the records that `publish` should write to external DNS servers, or `None` if
+    /// nothing is published.
     pub desired: Option<DesiredState>,
-    /// Whether names become desired records even if no label requests publishing.
+    /// Whether all names are offered to `publish` for external DNS servers, even if no label
+    /// requests that.
     pub desires_all_names: bool,
 }
 
@@ -93,7 +95,7 @@ impl DockerConfig {
         }
     }
 
-    /// Returns whether names depend on details that only an inspection provides.
+    /// Returns whether DNS names depend on details that only inspecting a container provides.
     pub(crate) fn needs_details(&self) -> bool {
         self.settings.nginx_proxy
             || self

@@ -10,10 +10,10 @@ const MAX_ALIASES: usize = 1_000;
 /// invalid (RFC 1035 §2.3.4).
 const MAX_NAME_LEN: usize = 256;
 
-/// The container details that only an inspection provides.
+/// The container details that Docker's inspect endpoint provides but its container list does not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContainerDetails {
-    /// The relevant environment variables.
+    /// The container's nginx-proxy environment variables, such as `VIRTUAL_HOST`.
     pub(crate) variables: NginxProxyVariables,
     /// The container's host name, or `None` if it is empty or just the short ID.
     pub(crate) hostname: Option<String>,

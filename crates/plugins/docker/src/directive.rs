@@ -45,8 +45,8 @@ pub struct DockerSettings {
     /// If set, names point to the container's own address in these networks instead of the host's.
     /// An empty list selects the network of the container's default route. Default `None`.
     pub own_networks: Option<Vec<String>>,
-    /// Patterns and the labels of other tools apply only to containers that match one of these
-    /// selectors. Empty, the default, matches all.
+    /// Name patterns and the labels of other tools, such as Traefik, apply only to containers that
+    /// match one of these selectors. Empty, the default, matches all.
     pub only: Vec<LabelSelector>,
     /// The zones that the names of local containers must be in. Default none, which allows all
     /// names except those that are too dangerous to redirect.
@@ -57,8 +57,8 @@ pub struct DockerSettings {
     pub ttl: u32,
     /// The unknown names that fall through to the next stage.
     pub fallthrough: Option<Fallthrough>,
-    /// Whether types other than A, AAAA and PTR of a known name go to the
-    /// next stage. Default no.
+    /// Whether queries for a known name with a type other than A, AAAA and PTR fall through to the
+    /// next directive. Default no.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name. By default the query is dropped.
     pub unknown_action: UnknownAction,
@@ -122,14 +122,14 @@ impl DockerSettings {
         environment::apply(scope, position, self);
     }
 
-    /// Returns whether names point to the public addresses. If so, they exist before the addresses
-    /// are known.
+    /// Returns whether names point to this host's public IP addresses. If so, the names exist even
+    /// before those addresses are discovered.
     pub(crate) fn host_is_public(&self) -> bool {
         !self.host.public.is_empty()
     }
 
-    /// Returns whether names point to the public addresses of both families, one of which may be
-    /// unknown.
+    /// Returns whether names point to both the public IPv4 and the public IPv6 address of this
+    /// host, one of which may be unknown.
     pub(crate) fn host_is_wan(&self) -> bool {
         self.host.public.contains(&AddressTarget::Wan)
     }
@@ -307,7 +307,8 @@ fn read_property(
     words.end()
 }
 
-/// Parses the duration of `linger`.
+/// Parses the duration of `linger`, the time for which the names of a stopped container are still
+/// served.
 fn read_linger(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     let word = words.peek().filter(|word| !word.text.is_empty());
     match word.filter(|word| word.text.chars().all(char::is_alphabetic)) {

@@ -25,8 +25,8 @@ use crate::model::{HealthStatus, ObservedContainer, WorkloadKind};
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
 
-/// A handle for finding out why one engine's containers do or do not have a name. Clones share
-/// their state.
+/// A handle for finding out why the containers of one Docker engine do or do not have a given DNS
+/// name. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct DockerExplainer(Arc<ExplainerState>);
 
@@ -51,13 +51,14 @@ const LIST_CACHE_TTL: Duration = Duration::from_secs(2);
 /// The capacity of the request channel.
 const MAX_PENDING_REQUESTS: usize = 16;
 
-/// A request for something that only the inventory knows, with the channel for the reply.
+/// A request from `DockerExplainer` for data that only the container inventory has, with the
+/// channel for the reply.
 #[derive(Debug)]
 pub(crate) enum ExplainRequest {
-    /// Requests the time until which the container with this ID keeps its rows.
+    /// Requests the time until which the stopped container with this ID keeps its DNS records.
     Lingers(Arc<str>, oneshot::Sender<Option<Instant>>),
-    /// Requests the containers and services whose claim to this name was rejected. A list cannot
-    /// show that, because it lacks environment variables.
+    /// Requests the containers and services whose claim to this DNS name was rejected. The engine's
+    /// container list cannot show that, because it lacks environment variables.
     Rejected(Name, oneshot::Sender<Vec<ContainerMatch>>),
 }
 
@@ -92,8 +93,8 @@ impl DockerExplainer {
         )
     }
 
-    /// Returns the containers and services that have `name` or nearly have it. Returns `None` if
-    /// the engine does not respond.
+    /// Returns the containers and services that have the DNS name `name`, or would have it but for
+    /// a problem such as a wrong label. Returns `None` if the engine does not respond.
     pub async fn find_matches(&self, name: &Name) -> Option<Vec<ContainerMatch>> {
         let list = self.list().await?;
         let mut left_out = self
@@ -128,12 +129,14 @@ impl DockerExplainer {
         Some(matches)
     }
 
-    /// Returns the last configured name label, for use in hints.
+    /// Returns the key of the last container label that is configured to hold DNS names, for use in
+    /// hints.
     pub fn label(&self) -> Option<&str> {
         self.0.config.settings.labels.last().map(String::as_str)
     }
 
-    /// Returns the remaining time for which a stopped container keeps its rows.
+    /// Returns the remaining time for which a stopped container keeps its DNS records, or `None` if
+    /// it is not keeping any or the engine's task has ended.
     pub async fn lingers(&self, id: &Arc<str>) -> Option<Duration> {
         let until = self.call(|reply_tx| ExplainRequest::Lingers(Arc::clone(id), reply_tx));
         Some(until.await??.saturating_duration_since(now()))
@@ -148,8 +151,8 @@ impl DockerExplainer {
         answer.await.ok()
     }
 
-    /// Returns a hint if the container suggests a source of names that is not enabled. Inspects
-    /// nothing, because environment variables hold passwords.
+    /// Returns a hint if the container is nginx-proxy or a Swarm task, but reading such names is
+    /// not enabled. Does not inspect the container, because environment variables hold passwords.
     fn disabled_source_hint(&self, observed: &ObservedContainer) -> Option<ContainerMatch> {
         let reason = if !self.0.config.settings.nginx_proxy && is_nginx_proxy(&observed.image) {
             MatchReason::VariablesNotRead
@@ -189,7 +192,8 @@ impl DockerExplainer {
 }
 
 impl ExplainRequest {
-    /// Sends the reply. The requester may have stopped waiting.
+    /// Looks up the reply in `inventory` and sends it to the requester, which may have stopped
+    /// waiting.
     pub(crate) fn answer(self, inventory: &ContainerInventory) {
         match self {
             Self::Lingers(id, reply_tx) => {
@@ -217,7 +221,8 @@ impl ExplainReceiver {
     }
 }
 
-/// Returns how a container or service relates to `name`, or `None` if it has nothing like it.
+/// Returns why a container or service does or does not serve `name`, or `None` if it is unrelated
+/// to that name.
 fn match_container(
     kind: WorkloadKind,
     name: &Name,

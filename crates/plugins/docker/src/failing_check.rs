@@ -6,7 +6,7 @@ use std::sync::Weak;
 use portolan_health::HealthProbe;
 use portolan_table::RecordSource;
 
-/// An address of a container that fails its check.
+/// An address of a container that fails its health check.
 #[derive(Clone, Debug)]
 pub struct FailingCheck {
     /// The container.

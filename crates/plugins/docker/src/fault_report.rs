@@ -22,7 +22,8 @@ const MAX_LOGGED: usize = 4_096;
 pub(crate) struct FaultReport {
     reporter: ProblemReporter,
     raised: BTreeSet<InventoryProblem>,
-    /// A container that keeps restarting is logged and counted only once.
+    /// The problems that have been logged, so that a container that keeps restarting is logged and
+    /// counted only once.
     logged: BTreeSet<InventoryProblem>,
 }
 
@@ -34,7 +35,7 @@ struct ProblemLogger<'a> {
 }
 
 impl FaultReport {
-    /// Raises the faults that are new, and clears those that are gone.
+    /// Raises the new container problems in the problem registry, and clears those that are gone.
     pub(crate) fn update(
         &mut self,
         faults: BTreeSet<InventoryProblem>,

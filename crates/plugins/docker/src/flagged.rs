@@ -3,19 +3,21 @@
 use portolan_namespace::SensitiveNameKind;
 use portolan_proto::Name;
 
-/// A name that is left out, or that is served although it deserves attention.
+/// A DNS name that a container requests and that is either rejected, or served although it is
+/// sensitive.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FlaggedName {
     pub(crate) verdict: ScreeningVerdict,
     pub(crate) name: Name,
 }
 
-/// The action taken for a flagged name. The most important verdict sorts first.
+/// The decision to serve or reject a container's name that is sensitive or outside the allowed
+/// zones. The most important verdict sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ScreeningVerdict {
-    /// The name is left out because it does not point to this host.
+    /// The name is rejected because it is sensitive and does not point to this host.
     Redirected(SensitiveNameKind),
-    /// The name is served.
+    /// The name is served although it is sensitive.
     Served(SensitiveNameKind),
     /// The name is left out because `label_allowed_zones` does not contain it.
     OutsideZones,

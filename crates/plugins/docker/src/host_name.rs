@@ -9,8 +9,8 @@ use tokio::sync::{mpsc, watch};
 use crate::directive::DockerSettings;
 use crate::host_ip::HostContext;
 
-/// Serves the directive's host name and the host's name server names, following its addresses for
-/// the lifetime of the source.
+/// Serves address records for this host under the directive's host name and under its name server
+/// names, and updates them when the host's addresses change.
 pub async fn serve_host_names(
     directive: &DockerSettings,
     servers: &[Name],

@@ -37,7 +37,7 @@ enum LenientJson<T> {
     Other(IgnoredAny),
 }
 
-/// The `DockerConfig` object of an inspection: the settings that the container was created with.
+/// The `Config` object of a container inspection: the settings that the container was created with.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct ContainerConfigJson {
@@ -47,11 +47,11 @@ struct ContainerConfigJson {
     hostname: Option<String>,
     /// The domain part of the host name.
     domainname: Option<String>,
-    /// The relevant environment variables.
+    /// The container's environment variables that nginx-proxy reads.
     env: NginxProxyVariables,
 }
 
-/// The `ContainerStateJson` object of an inspection.
+/// The `State` object of a container inspection.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct ContainerStateJson {
@@ -69,7 +69,7 @@ struct ContainerStateJson {
 #[serde(default, rename_all = "PascalCase")]
 struct HealthJson {
     status: Option<String>,
-    /// The most recent runs, oldest first.
+    /// The most recent runs of the health check, oldest first.
     log: Option<LenientJson<Vec<HealthLogEntry>>>,
 }
 

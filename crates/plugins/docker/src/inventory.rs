@@ -94,15 +94,16 @@ pub(crate) struct ContainerInventory {
     touched: Option<BTreeSet<ContainerId>>,
     /// Containers that have just ended.
     ended: RecentExits,
-    /// Containers that had a fault when they were last settled.
+    /// Containers that had a problem when their records were last reconciled with their state.
     faulty: BTreeSet<ContainerId>,
     /// Containers that are served with the addresses of this host.
     host_users: BTreeSet<ContainerId>,
-    /// The first container since the last list that was ignored because there are too many.
+    /// The name of the first container since the last container list that was ignored because
+    /// `MAX_CONTAINERS` was reached.
     first_ignored: Option<Arc<str>>,
     /// Containers that have bad labels.
     mislabeled: MislabeledContainers,
-    /// Derived names that are shared by services of two Compose projects.
+    /// Detects pattern-derived DNS names that services of two Compose projects share.
     clashes: NameClashDetector,
     /// Configured target networks that no container is connected to.
     unused_networks: UnusedNetworks,
@@ -164,8 +165,8 @@ impl ContainerInventory {
         !self.host_users.is_empty() || self.services.uses_host()
     }
 
-    /// Filters `notices` for logging. A name is reported as stopped only if no container of this
-    /// engine still has it, so a replaced container produces no stop notice.
+    /// Drops the notices that should not be logged. A DNS name is reported as stopped only if no
+    /// container of this engine still has it, so a replaced container produces no stop notice.
     pub(crate) fn filter_notices(&self, mut notices: Vec<ServingNotice>) -> Vec<ServingNotice> {
         let stopped = notices.iter().filter_map(|notice| match notice {
             ServingNotice::Stopped { hostnames, .. } => Some(hostnames),
@@ -192,8 +193,8 @@ impl ContainerInventory {
         notices
     }
 
-    /// Forgets pending requests, because a new connection will repeat them. Containers may have
-    /// joined networks in the meantime.
+    /// Forgets pending requests to the engine, because a new connection will repeat them.
+    /// Containers may have joined networks in the meantime.
     pub(crate) fn forget_requests(&mut self) {
         self.touched = None;
         self.ended = RecentExits::default();
@@ -229,8 +230,8 @@ impl ContainerInventory {
         Some((check, reach))
     }
 
-    /// Returns the time until which a stopped container or service keeps its rows, or `None` if it
-    /// is not lingering.
+    /// Returns the time until which a stopped container or service keeps its DNS records, or `None`
+    /// if no withdrawal is scheduled.
     pub(crate) fn lingers_until(&self, id: &str) -> Option<Instant> {
         match self.containers.get(id) {
             Some(container) => container.served.as_ref()?.until,

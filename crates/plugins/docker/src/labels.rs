@@ -43,7 +43,7 @@ use crate::variables::NginxProxyVariables;
 /// The label that opts a container out of names from patterns and from other tools' labels.
 pub const NAMES_LABEL: &str = "portolan.names";
 
-/// The text that stands in for a label key in messages about derived names.
+/// The text that stands in for a label key in messages about names that are derived from patterns.
 const PATTERNS_KEY: &str = "names";
 
 /// The names and record options that a container requests through its labels.
@@ -65,7 +65,7 @@ pub(crate) struct LabelRequest {
     pub(crate) is_publish_disabled: bool,
     /// The probable typo in the target label, if any.
     pub(crate) misspelt: Option<MisspelledTarget>,
-    /// The names that screening has flagged, most important first.
+    /// The names that are sensitive or outside the allowed zones, most important first.
     pub(crate) flagged: Vec<FlaggedName>,
     /// The values that were ignored as invalid.
     pub(crate) problems: IgnoredValues,
@@ -89,11 +89,12 @@ pub(crate) struct LabelOptions<'a> {
     pub(crate) only: &'a [LabelSelector],
     /// The limit on names per container.
     pub(crate) max_names: usize,
-    /// Whether the labels for `publish` are read.
+    /// Whether to read the labels that request publishing to external DNS servers.
     pub(crate) publishes: bool,
 }
 
-/// Collects a container's names into a request, removing duplicates and enforcing the limit.
+/// A collector of the DNS names in a container's labels, which removes duplicates and enforces the
+/// limit on names.
 struct NameCollector<'r> {
     request: &'r mut LabelRequest,
     seen: HashSet<Name>,

@@ -89,7 +89,8 @@ impl<'de, F: FnMut(ContainerSummaryJson)> Visitor<'de> for ForEachVisitor<F> {
 }
 
 impl ContainerSummaryJson {
-    /// Converts the entry. Returns `None` if it has no ID.
+    /// Converts this entry of the container list to an `ObservedContainer`. Returns `None` if it
+    /// has no ID.
     fn into_observed(self) -> Option<ObservedContainer> {
         let id = self.id.filter(|id| !id.is_empty())?;
         let names = self.names.unwrap_or_default();

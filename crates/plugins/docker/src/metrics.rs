@@ -7,7 +7,7 @@ use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, 
 pub struct DockerMetrics {
     /// Whether an engine is connected and its containers are known.
     pub(crate) connected: IntGaugeVec,
-    /// Containers with names.
+    /// The number of containers that have DNS names.
     pub(crate) containers: IntGaugeVec,
     /// Events received.
     pub(crate) events: IntCounterVec,
@@ -15,11 +15,11 @@ pub struct DockerMetrics {
     pub(crate) legacy_events: IntCounter,
     /// Connections that replaced a lost one.
     pub(crate) reconnects: IntCounter,
-    /// Connects, lists and inspects that failed.
+    /// The number of failed connection attempts, list requests and inspections.
     pub(crate) sync_errors: IntCounter,
     /// Names and targets in labels that were ignored.
     pub(crate) invalid_names: IntCounter,
-    /// The Unix time at which a list was last applied.
+    /// The Unix time at which a container list was last applied.
     pub(crate) last_sync: Gauge,
     /// The number of names, summed over containers.
     pub(crate) names: IntGauge,

@@ -106,7 +106,7 @@ pub(crate) enum HealthStatus {
     Starting,
     /// The last check passed.
     Healthy,
-    /// The last checks failed.
+    /// The most recent health checks failed.
     Unhealthy,
 }
 
@@ -148,7 +148,8 @@ pub(crate) enum InspectionResult {
 }
 
 impl WorkloadKind {
-    /// Returns the source that owns the rows of a container or service of this kind on `member`.
+    /// Returns the record source that identifies a container or service of this kind on the cluster
+    /// member `member`.
     pub fn source(self, member: Arc<str>, id: Arc<str>, name: Arc<str>) -> RecordSource {
         match self {
             Self::Container => RecordSource::Container { member, id, name },
@@ -211,8 +212,8 @@ impl EventAction {
 }
 
 impl ContainerEvent {
-    /// Returns the inputs for naming, or `None` if the engine omitted the labels and sent only
-    /// event attributes.
+    /// Returns the properties from which the container's DNS names are computed, or `None` if the
+    /// engine omitted the labels and sent only event attributes.
     pub(crate) fn facts(&self) -> Option<NamingInputs<'_>> {
         let is_label = |key: &String| !EVENT_ATTRIBUTES.contains(&key.as_str());
         self.labels.keys().any(is_label).then(|| NamingInputs {

@@ -37,7 +37,8 @@ pub(crate) struct OutageReporter {
 }
 
 impl OutageReporter {
-    /// Reports a failed attempt. `was_synced` says whether there are records to keep.
+    /// Reports a failed attempt to use the Docker engine. `was_synced` says whether there are
+    /// records from an earlier connection to keep.
     pub(crate) fn failed(
         &mut self,
         error: &EngineError,
@@ -71,7 +72,7 @@ impl OutageReporter {
         });
     }
 
-    /// Clears the problem, because the engine is back.
+    /// Clears the outage problem, because the engine is reachable again.
     pub(crate) fn ended(&mut self) {
         self.reporter.retain(DOCKER_AWAY, |_| false);
         self.logged.clear();

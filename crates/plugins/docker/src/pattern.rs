@@ -15,8 +15,8 @@ use crate::model::{Labels, NamingInputs};
 /// The configuration of names that are derived from patterns.
 #[derive(Clone, Debug)]
 pub struct DerivedNames {
-    /// The layer of the derived names. It is separate so that they never override explicitly
-    /// configured names.
+    /// The record table layer that holds the derived names. It is separate so that they never
+    /// override explicitly configured names.
     pub layer: LayerId,
     /// The patterns to expand for each container.
     pub patterns: Vec<NamePattern>,
@@ -28,7 +28,7 @@ pub struct DerivedNames {
 enum PlaceholderValue<'a> {
     /// Raw text that becomes one DNS label. Empty if the value is missing.
     Label(Cow<'a, str>),
-    /// Names that keep their dots.
+    /// DNS names that are substituted as they are, including their dots.
     Names(Vec<&'a str>),
 }
 

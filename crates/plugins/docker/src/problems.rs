@@ -19,7 +19,7 @@ use crate::labels::MisspelledTarget;
 use crate::model;
 use crate::probe_policy::ProbeRefusal;
 
-/// The directive that these problems belong to.
+/// The name of the directive under which Docker problems are reported.
 pub(crate) const PLUGIN: &str = "docker-cluster";
 
 pub(crate) const DOCKER_AWAY: ProblemKind = ProblemKind::critical("docker_away");
@@ -297,7 +297,7 @@ fn no_container_address(name: &str, fault: &AddressProblem) -> Problem {
         .with_remedy(remedy)
 }
 
-/// Limits a problem to a name, or to the names that a wildcard covers.
+/// Marks a problem as affecting only `name`, or the names that it covers if it is a wildcard.
 pub(crate) fn scope_to_name(problem: Problem, name: Option<&Name>) -> Problem {
     match name {
         Some(name) => problem.with_zone(&name.to_string().trim_start_matches("*.")),
@@ -309,7 +309,8 @@ fn new(kind: ProblemKind, subject: String, title: String) -> Problem {
     Problem::new(kind, subject, title).with_plugin(PLUGIN)
 }
 
-/// Quotes an error on one line: a proxy may refuse with a page of HTML.
+/// Formats an engine error on one line, because a proxy may refuse a request with a whole page of
+/// HTML.
 fn last_error(error: &EngineError) -> String {
     let text = error.to_string().replace(char::is_control, " ");
     format!("The last error was: {}.", text.trim_end_matches([' ', '.']))

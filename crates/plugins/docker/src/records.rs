@@ -26,7 +26,8 @@ pub(crate) struct ContainerRecords {
     published: Option<Box<PublishRequest>>,
     /// Whether a label forbids publishing any of the names.
     is_publish_disabled: bool,
-    /// Whether there will be rows or published records, provided that this host has an address.
+    /// Whether the container yields any local or externally published records, provided that this
+    /// host has an address.
     has_rows: bool,
 }
 
@@ -59,8 +60,8 @@ impl ContainerRecords {
         &self.names
     }
 
-    /// Returns whether there will be rows or published records, provided that this host has an
-    /// address.
+    /// Returns whether the container yields any local or externally published records, provided
+    /// that this host has an address.
     pub(crate) fn has_rows(&self) -> bool {
         self.has_rows
     }
@@ -74,7 +75,8 @@ impl ContainerRecords {
         )
     }
 
-    /// Returns whether the names get the addresses of this host, given those of the container.
+    /// Returns whether the container's names resolve to the addresses of this host. `own` contains
+    /// the container's own addresses.
     pub(crate) fn uses_host(&self, own: &[IpAddr]) -> bool {
         match self.target.as_deref() {
             Some(LabelTarget::Host) => true,
@@ -98,8 +100,8 @@ impl ContainerRecords {
         self.check.as_deref()
     }
 
-    /// Returns the addresses to use instead of the host's if the target label names the public
-    /// address.
+    /// Returns the addresses to use instead of the host's if the target label refers to the public
+    /// (WAN) address, and otherwise `None`.
     pub(crate) fn public(&self, config: &DockerConfig) -> Option<Vec<IpAddr>> {
         match self.target.as_deref() {
             Some(LabelTarget::Public(targets)) => Some(config.public.borrow().resolve(targets)),
@@ -148,7 +150,7 @@ impl ContainerRecords {
         rows
     }
 
-    /// Builds the rows of the derived names.
+    /// Builds the records of the names that are derived from patterns.
     pub(crate) fn derived_rows(
         &self,
         config: &DockerConfig,
@@ -181,8 +183,8 @@ impl ContainerRecords {
         addresses.copied().map(Rdata::from).collect()
     }
 
-    /// Builds the desired records that labels request. For a name in an external-dns label, that
-    /// label's options apply.
+    /// Builds the records that the container's labels request to publish to external DNS servers.
+    /// For a name in an external-dns label, that label's options apply.
     pub(crate) fn desired_records(&self, host_ips: &[IpAddr]) -> Vec<DesiredRecord> {
         let Some(published) = &self.published else {
             return Vec::new();

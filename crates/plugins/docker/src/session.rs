@@ -42,15 +42,15 @@ const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// hold the response back until the first event.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The number of consecutive failed lists after which the connection is dropped.
+/// The number of consecutive failed container list requests after which the connection is dropped.
 const MAX_LIST_FAILURES: u32 = 3;
 
 /// Delay before a failed or unusable list is fetched again.
 const LIST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl EngineWatcher {
-    /// Follows the engine over one connection until that is lost. Drops the socket watch once a
-    /// list has arrived.
+    /// Tracks the engine's containers over one connection until it is lost. Stops watching the
+    /// socket file once a container list has arrived.
     pub(crate) async fn session(
         &mut self,
         watch: &mut Option<SocketWatch>,
@@ -122,8 +122,8 @@ impl EngineWatcher {
         Ok(self.drive(ping).await??)
     }
 
-    /// Waits until the subscription is established. Returns the first event if that arrives
-    /// earlier.
+    /// Waits until the subscription to the engine's events is established. Returns the first event
+    /// if that arrives earlier.
     async fn subscribe(
         &mut self,
         client: &EngineClient,
@@ -233,7 +233,8 @@ impl EngineWatcher {
         self.complete_sync(actions, lists, inspections).await
     }
 
-    /// Completes a sync and carries out its actions.
+    /// Completes a synchronization with the engine's container list, and carries out the resulting
+    /// actions.
     async fn complete_sync(
         &mut self,
         mut actions: InventoryActions,

@@ -17,7 +17,8 @@ use crate::names::PackedNames;
 /// Maximum number of names in a log line.
 const MAX_LOGGED_NAMES: usize = 10;
 
-/// The destination of one engine's table changes, desired records, log lines and metrics.
+/// The destination of everything that one Docker engine's watcher produces: record table changes,
+/// records to publish externally, log lines and metrics.
 #[derive(Debug)]
 pub(crate) struct OutputSink {
     /// The engine's endpoint, for metrics and logs.
@@ -29,7 +30,7 @@ pub(crate) struct OutputSink {
     /// Whether the engine is connected.
     connected: watch::Sender<bool>,
     host_users: watch::Sender<usize>,
-    /// This engine's current contribution to the shared gauges.
+    /// This engine's current contribution to the gauges that all Docker engines share.
     share: GaugeContribution,
     faults: FaultReport,
 }
@@ -88,7 +89,8 @@ impl OutputSink {
         sink
     }
 
-    /// Passes desired records on to the publishers, leaving the vector empty.
+    /// Passes the records in `desired` to the publishers for external DNS servers, leaving the
+    /// vector empty.
     pub(crate) fn send_desired(&self, desired: &mut Vec<(RecordSource, Vec<DesiredRecord>)>) {
         for (source, desired) in desired.drain(..) {
             if let Some(all) = &self.desired {
@@ -133,8 +135,8 @@ impl OutputSink {
         self.changes.send(batch).await.map_err(|_| TableClosed)
     }
 
-    /// Logs notices. If `is_initial` is set, started containers are logged at debug level, because
-    /// a summary follows.
+    /// Logs which containers' names are newly or no longer served. If `is_initial` is set, started
+    /// containers are logged at debug level, because a summary follows.
     pub(crate) fn log_notices(&self, notices: Vec<ServingNotice>, is_initial: bool) {
         for notice in notices {
             match notice {
@@ -188,7 +190,7 @@ impl OutputSink {
         self.metrics.reconnects.inc();
     }
 
-    /// Records the Unix time at which a list was applied.
+    /// Records the Unix time at which a container list was applied.
     pub(crate) fn set_last_sync(&self, seconds: f64) {
         self.metrics.last_sync.set(seconds);
     }

@@ -58,11 +58,11 @@ struct SwarmObjectJson {
     networks_attachments: Option<Vec<TaskAttachmentJson>>,
 }
 
-/// The `SwarmSpecJson` of a Swarm object: its user-defined settings.
+/// The `Spec` field of a Swarm object: its user-defined settings.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct SwarmSpecJson {
-    /// The name; in a stack, `STACK_NAME`.
+    /// The object's name. In a stack, it is prefixed with the stack's name and an underscore.
     name: String,
     labels: Option<Labels>,
     /// Whether a network is the ingress network of the routing mesh.
@@ -103,8 +103,8 @@ struct TaskAttachmentJson {
     addresses: Option<Vec<String>>,
 }
 
-/// Parses and joins the three responses. They are not one atomic snapshot, so tasks of unknown
-/// services or nodes are skipped.
+/// Parses the responses that list Swarm services, tasks and nodes, and joins them. They are not one
+/// atomic snapshot, so tasks of unknown services or nodes are skipped.
 ///
 /// # Errors
 ///

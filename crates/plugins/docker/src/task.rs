@@ -13,7 +13,7 @@ use crate::metrics::DockerMetrics;
 use crate::sink::{InitialSyncState, OutputSink};
 use crate::watcher::EngineWatcher;
 
-/// The task that follows one engine.
+/// The task that keeps DNS records in sync with the containers of one Docker engine.
 #[derive(Debug)]
 pub struct DockerTask;
 

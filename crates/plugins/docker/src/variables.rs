@@ -11,9 +11,9 @@ use serde::{Deserialize, Deserializer};
 /// The nginx-proxy environment variables of a container.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct NginxProxyVariables {
-    /// `VIRTUAL_HOST`.
+    /// The value of `VIRTUAL_HOST`, if it is set.
     virtual_host: Option<String>,
-    /// `VIRTUAL_HOST_MULTIPORTS`.
+    /// The value of `VIRTUAL_HOST_MULTIPORTS`, if it is set.
     multiports: Option<String>,
 }
 

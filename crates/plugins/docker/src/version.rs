@@ -43,7 +43,8 @@ impl ApiVersion {
 }
 
 impl VersionPrefix {
-    /// Chooses the prefix for an engine that supports versions up to `theirs`, if it reports that.
+    /// Chooses the API version prefix for an engine. `theirs` is the newest version that the engine
+    /// supports, or `None` if it reports none.
     pub(crate) fn for_engine(theirs: Option<&str>) -> Self {
         let theirs = theirs.and_then(ApiVersion::parse);
         Self {

@@ -44,7 +44,7 @@ const QUICK_RETRY_WINDOW: Duration = Duration::from_secs(2);
 /// The time that a connection must have lasted for its loss to suggest an engine restart.
 const MIN_STABLE_DURATION: Duration = Duration::from_secs(10);
 
-/// The task state that follows one engine across reconnects.
+/// The state of the task that tracks one Docker engine's containers across reconnects.
 pub(crate) struct EngineWatcher {
     pub(crate) config: Arc<DockerConfig>,
     pub(crate) host_ips: watch::Receiver<Vec<IpAddr>>,
@@ -57,14 +57,15 @@ pub(crate) struct EngineWatcher {
     pub(crate) outage: OutageReporter,
     /// Reports the requests that fail on a connection that otherwise works.
     pub(crate) reporter: ProblemReporter,
-    /// Incoming requests from the explainer.
+    /// Incoming requests from `DockerExplainer` for data from the container inventory.
     pub(crate) explain_requests: ExplainReceiver,
     /// Tracks connection tasks, so that shutdown can wait for them.
     pub(crate) tracker: TaskTracker,
     pub(crate) cancel: CancellationToken,
     /// The time at which the current connection first synced.
     pub(crate) synced_at: Option<Instant>,
-    /// Whether any connection has synced.
+    /// Whether the containers have been synchronized with the engine at least once, on any
+    /// connection.
     pub(crate) was_synced: bool,
     /// Whether the first sync waits for inspections.
     pub(crate) awaits_inspections: bool,
@@ -162,7 +163,7 @@ impl EngineWatcher {
         self.sink.first_attempt_failed();
     }
 
-    /// Waits until another attempt is due.
+    /// Waits until the next attempt to connect to the engine is due.
     async fn wait_to_retry(&mut self, watch: Option<&mut SocketWatch>) -> Result<(), SessionEnd> {
         // Quick retries are pointless without a socket file.
         let socket_exists = watch.as_ref().is_some_and(|watch| watch.exists());
@@ -238,7 +239,7 @@ impl EngineWatcher {
         }
     }
 
-    /// Sends changes to the table that already reflect the results of health checks.
+    /// Sends `changes` to the record table. They must already reflect the results of health checks.
     pub(crate) async fn send_checked(&self, changes: Vec<SourceChange>) -> Result<(), SessionEnd> {
         tokio::select! {
             biased;

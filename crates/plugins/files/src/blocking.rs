@@ -8,8 +8,8 @@ use tokio::time::timeout;
 
 use crate::stopped::FileTaskError;
 
-/// The maximum number of concurrent quick jobs. The timers of a thousand directives expire
-/// together, and the pool would start a thread for each.
+/// The maximum number of concurrent jobs on the blocking pool, not counting slow ones. The timers
+/// of a thousand directives expire together, and the pool would start a thread for each.
 const MAX_JOBS: usize = 4;
 
 /// The time after which a job no longer counts against [`MAX_JOBS`], so that a large file or a

@@ -39,7 +39,7 @@ pub(crate) struct FileMonitor {
     has_unread_siblings: bool,
     /// The subdirectories that the last scan found.
     directories: BTreeSet<PathBuf>,
-    /// The files that the last scan found to be mounts of a replaced file.
+    /// The bind-mounted files whose source had been replaced on the host at the last scan.
     stale_mounts: Vec<Arc<str>>,
     reporter: ProblemReporter,
 }
@@ -277,7 +277,7 @@ fn has_unread_siblings(target: &MonitorConfig) -> bool {
     })
 }
 
-/// Returns the listed files that are mounts of a replaced file. Blocks.
+/// Returns the listed files that are bind mounts whose source has been replaced. Blocks the thread.
 fn stale_mounts(listings: &[PathListing]) -> Vec<Arc<str>> {
     let files = listings.iter().flat_map(|listing| match listing {
         PathListing::Files { found, .. } => found.as_slice(),

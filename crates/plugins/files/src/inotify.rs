@@ -40,7 +40,7 @@ const CHANGES: WatchFlags = WatchFlags::ATTRIB
 /// default queue length.
 const MAX_EVENTS: usize = 16_384;
 
-/// The instance, from its first use to the end of the process.
+/// The process-wide inotify instance, which is created on first use and never dropped.
 static INSTANCE: Mutex<Option<Arc<InotifyInstance>>> = Mutex::new(None);
 
 /// The inotify watches of one subscriber, which are released on drop.

@@ -9,7 +9,8 @@ use std::path::Path;
 /// The maximum number of bytes that are read from the mount table.
 const MAX_MOUNT_TABLE: u64 = 16 << 20;
 
-/// Returns whether `path` is a mount of a file that has been replaced or deleted. Blocks.
+/// Returns whether `path` is a bind mount of a file that has since been replaced or deleted. Blocks
+/// the thread.
 pub fn is_stale_mount(path: &Path) -> bool {
     // The link count alone is not proof: it can also be 0 in the middle of an ordinary rename,
     // and on file systems that do not count links.
@@ -25,7 +26,8 @@ pub fn is_stale_mount(path: &Path) -> bool {
     }
 }
 
-/// Looks a mount point up in a table with the format of `proc_pid_mountinfo(5)`.
+/// Returns whether the source of `mount_point` is marked as deleted in `table`, which has the
+/// format of `proc_pid_mountinfo(5)`.
 fn has_deleted_source(table: &str, mount_point: &str) -> bool {
     let escaped = mount_point
         .replace('\\', r"\134")

@@ -25,7 +25,7 @@ pub(crate) enum PathListing {
         /// Whether the listing is exhaustive, apart from unreadable directories, which are included
         /// in `found`. A file that is missing from an incomplete listing may still exist.
         complete: bool,
-        /// Whether there are more files than the selection allows.
+        /// Whether files were left out because there are more than `max_files`.
         truncated: bool,
     },
     /// The file, the directory or the base directory of the pattern does not exist.
@@ -58,7 +58,8 @@ pub(crate) enum DirectoryMode {
     Refused,
 }
 
-/// The entries collected from a directory or a pattern, before the selection is applied.
+/// The entries collected from a directory or a glob pattern, before the `FileSelection` rules are
+/// applied.
 #[derive(Debug)]
 struct ListingBuilder {
     /// The paths that may be selected.
@@ -69,7 +70,7 @@ struct ListingBuilder {
     failed: Vec<ListedFile>,
     /// Whether all entries could be read.
     complete: bool,
-    /// Whether there are more entries than the selection allows.
+    /// Whether directory entries were left out because of the limit on files.
     truncated: bool,
 }
 
@@ -218,7 +219,7 @@ impl ListingBuilder {
         Ok(())
     }
 
-    /// Applies the selection and calls `stat` on the selected files.
+    /// Filters the collected paths by `selection`, and calls `stat` on the remaining files.
     fn listing(mut self, selection: &FileSelection) -> PathListing {
         let candidates = &mut self.candidates;
         candidates.retain(|path| path.file_name().is_some_and(|name| selection.admits(name)));
@@ -255,7 +256,8 @@ impl ListingBuilder {
 }
 
 impl FileStamp {
-    /// Builds the stamp of a regular file, and fails for any other kind of file.
+    /// Extracts the fields that identify a version of a regular file. Fails for any other kind of
+    /// file.
     pub(crate) fn from_metadata(metadata: &Metadata) -> io::Result<Self> {
         if !metadata.is_file() {
             return Err(io::Error::other("not a regular file"));
@@ -352,7 +354,7 @@ const NOT_A_FILE: &str = "the path is a directory, not a file: Docker creates a 
 
 #[cfg(test)]
 impl FileSelection {
-    /// A selection that accepts any name.
+    /// A file selection that accepts any file name.
     pub(crate) const ANY: Self = Self {
         extensions: &[],
         excluded: &[],

@@ -21,7 +21,7 @@ pub(crate) const FILE_MISSING: ProblemKind = ProblemKind::warning("file_missing"
 pub(crate) const FILE_UNREADABLE: ProblemKind = ProblemKind::warning("file_unreadable");
 pub(crate) const FILE_TOO_LARGE: ProblemKind = ProblemKind::warning("file_too_large");
 pub(crate) const FILE_LOADING: ProblemKind = ProblemKind::warning("file_loading");
-/// The kind of [`stale_mount`].
+/// The kind of problem raised for a bind-mounted file whose source has been replaced.
 pub const STALE_MOUNT: ProblemKind = ProblemKind::warning("stale_mount");
 pub(crate) const BAD_TRAEFIK_FILE: ProblemKind = ProblemKind::warning("bad_traefik_file");
 pub(crate) const BAD_ZONE_FILE: ProblemKind = ProblemKind::warning("bad_zone_file");
@@ -167,7 +167,7 @@ pub(crate) fn with_restart(target: &MonitorConfig, mut remedy: String) -> String
     remedy
 }
 
-/// Describes a file that is mounted on its own, and whose source has been replaced.
+/// Returns the problem for a bind-mounted file whose source has been replaced on the host.
 pub fn stale_mount(path: &str) -> Problem {
     let title =
         format!("The file that is mounted at {path} has been replaced or deleted on the host.");
@@ -238,8 +238,8 @@ pub(crate) async fn while_loading<T>(
     done
 }
 
-/// Runs a task, and reports if its first names take long to become `ready` in the record table.
-/// When the task fails, reports that until the future is dropped.
+/// Runs a file task, and raises a problem if its first names take long to become `ready` in the
+/// record table. If the task fails, raises a problem that lasts until this future is dropped.
 pub(crate) async fn supervise(
     target: Arc<MonitorConfig>,
     mut ready: watch::Receiver<bool>,
@@ -307,7 +307,8 @@ fn path_problem(
     })
 }
 
-/// Returns a label for all paths of a directive, based on the first one.
+/// Returns the text that identifies all paths of a directive in a problem report, based on the
+/// first path.
 fn subject(target: &MonitorConfig) -> String {
     match &target.paths[..] {
         [] => format!("the inline entries of {}", target.plugin),

@@ -37,12 +37,12 @@ pub(crate) enum ReadResult {
 /// The metadata and content digest of a file at the time that it was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileVersion {
-    /// The stamp of the file when it was opened.
+    /// The file's `stat` fields at the time that it was opened.
     pub(crate) stamp: FileStamp,
     pub(crate) digest: u64,
     /// Whether the file is non-empty.
     pub(crate) has_content: bool,
-    /// Whether the file was modified so recently that another change could leave the stamp
+    /// Whether the file was modified so recently that another change could leave its `stat` fields
     /// unchanged.
     pub(crate) recent: bool,
 }

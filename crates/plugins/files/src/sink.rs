@@ -20,14 +20,16 @@ pub struct FileTaskHandle {
     pub broken: watch::Receiver<BTreeSet<Arc<str>>>,
 }
 
-/// The sender of a file task's batches and readiness signals.
+/// The channels through which a file task sends record changes to the record table and signals its
+/// readiness.
 #[derive(Debug)]
 pub(crate) struct BatchSink {
     /// The channel to the record table.
     changes: mpsc::Sender<ChangeBatch>,
     /// Signalled when the first batch is served. `None` once that batch has been sent.
     ready: Option<watch::Sender<bool>>,
-    /// Signalled when all files are served. `None` once that batch has been sent.
+    /// Signalled when the records of all files are served. `None` once the batch of changes that
+    /// completes them has been sent.
     complete: Option<watch::Sender<bool>>,
     /// Publishes the set of files that cannot be parsed.
     broken: watch::Sender<BTreeSet<Arc<str>>>,
@@ -63,7 +65,7 @@ impl BatchSink {
         });
     }
 
-    /// Returns whether the first batch has not been sent yet.
+    /// Returns whether no batch of changes has been sent to the record table yet.
     pub(crate) fn is_fresh(&self) -> bool {
         self.ready.is_some()
     }

@@ -45,7 +45,7 @@ pub(crate) struct FileTracker {
     started: bool,
 }
 
-/// The files to read and to withdraw after a scan of the configured paths.
+/// The files to read, and those whose records to withdraw, after a scan of the configured paths.
 #[derive(Debug, Default)]
 pub(crate) struct ScanPlan {
     pub(crate) reads: Vec<ReadRequest>,
@@ -68,7 +68,7 @@ pub(crate) enum PathErrorKind {
     Missing,
     /// A directory or a pattern has no files, which may be intended.
     Empty,
-    /// A directory or a pattern has more files than are read.
+    /// A directory or a glob pattern has more files than the limit allows.
     TooMany,
     /// A file exceeds the size limit.
     TooLarge,
@@ -101,7 +101,7 @@ struct ConfiguredPath {
 struct TrackedFile {
     /// The index of the configured path that lists the file.
     root: usize,
-    /// The stamp from the last scan.
+    /// The file's `stat` fields from the last scan.
     stamp: Option<FileStamp>,
     /// The time at which the last change of size was detected.
     size_changed: Option<Instant>,
@@ -109,7 +109,7 @@ struct TrackedFile {
     emptied: Option<Instant>,
     /// The time since which the file has been missing from the listing.
     gone: Option<Instant>,
-    /// The time at which to read the file even if its stamp is unchanged.
+    /// The time at which to read the file even if its `stat` fields are unchanged.
     due: Option<Instant>,
     /// The currently loaded version.
     loaded: Option<FileVersion>,
@@ -357,7 +357,7 @@ impl From<io::Error> for PathErrorKind {
 }
 
 impl TrackedFile {
-    /// Records a new stamp, and returns whether the file should be read.
+    /// Records the file's latest `stat` fields, and returns whether the file should be read.
     fn observe(&mut self, stamp: FileStamp, started: bool, now: Instant) -> bool {
         let known = self.stamp.replace(stamp);
         if started && known.is_none_or(|known| known.size != stamp.size) {

@@ -16,7 +16,8 @@ pub(crate) struct MonitorConfig {
     pub(crate) missing: &'static str,
     /// The files, directories and patterns to monitor.
     pub(crate) paths: Vec<String>,
-    /// Paths that stock configurations name whether or not the user has files there.
+    /// Paths that may be missing, because stock configurations list them whether or not the user
+    /// has files there.
     pub(crate) optional: &'static [&'static str],
     /// The rules that select files from directories and patterns.
     pub(crate) selection: FileSelection,
@@ -29,8 +30,8 @@ pub(crate) struct MonitorConfig {
     pub(crate) reload: Option<Duration>,
     /// Whether to use inotify.
     pub(crate) notify: bool,
-    /// Whether a file that ends with a complete line is accepted although more may follow, because
-    /// a prefix of it is valid.
+    /// Whether a file that ends with a complete line is accepted although it may still be growing.
+    /// This suits formats in which the first lines are valid on their own.
     pub(crate) accepts_partial: bool,
 }
 

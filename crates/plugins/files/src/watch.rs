@@ -16,7 +16,8 @@ use crate::blocking::blocking;
 use crate::inotify::InotifySubscription;
 use crate::watch_paths::WatchPaths;
 
-/// A debounced source of change notifications for a set of paths that can be replaced.
+/// A debounced source of inotify change notifications. The set of watched paths can be changed at
+/// any time.
 #[derive(Debug)]
 pub(crate) struct PathWatcher {
     /// Notified on every change event.
@@ -115,7 +116,8 @@ impl PathWatcher {
         self.reported
     }
 
-    /// Returns a probe for writers of the paths that are currently watched.
+    /// Returns a handle for checking whether a program is writing one of the currently watched
+    /// files.
     pub(crate) fn writers(&self) -> WriterProbe {
         WriterProbe(self.subscription.clone())
     }
@@ -168,7 +170,8 @@ fn remedy(error: &io::Error) -> &'static str {
 /// open permanently, and is not waited for again until it has closed it.
 const WRITER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time without changes that precedes a scan, because writers write in several steps.
+/// The time for which files must stay unchanged before they are scanned, because programs write in
+/// several steps.
 const DEBOUNCE: Duration = Duration::from_millis(50);
 
 /// The maximum delay of a scan while changes continue.

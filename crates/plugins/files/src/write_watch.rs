@@ -9,7 +9,7 @@ use crate::blocking::blocking;
 use crate::watch::PathWatcher;
 use crate::watch_paths::WatchPaths;
 
-/// A watch for programs that write one file in place.
+/// An inotify watch that detects whether a program is in the middle of writing one file in place.
 #[derive(Debug)]
 pub struct WriteWatch {
     path: Arc<Path>,

@@ -21,11 +21,12 @@ use crate::retry::ApiRequestError;
 /// An HTTP client for list and watch requests to one Kubernetes API server.
 pub(crate) struct ApiServerClient {
     pub(crate) access: ClusterAccess,
-    /// The keys of the labels and annotations to keep. A key that ends in `/` is a prefix.
+    /// The keys of the labels and annotations to keep when objects are parsed. A key that ends in
+    /// `/` is a prefix.
     pub(crate) keys: Vec<String>,
     /// The tracker for connection and watcher tasks.
     pub(crate) tasks: TaskTracker,
-    /// The token that cancels these tasks.
+    /// The token that cancels the connection and watcher tasks.
     pub(crate) stop: CancellationToken,
 }
 

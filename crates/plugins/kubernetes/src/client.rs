@@ -23,8 +23,8 @@ pub struct KubernetesClients {
     clients: Mutex<Vec<Weak<KubernetesClient>>>,
 }
 
-/// The watchers of one cluster, shared by all directives whose selectors use only the keys that it
-/// keeps.
+/// The watchers of one Kubernetes cluster. Directives share a client if it retains all label and
+/// annotation keys that their selectors use.
 pub struct KubernetesClient {
     pub(crate) shared: Arc<WatcherContext>,
     /// The watches that are still used by a source.
@@ -36,7 +36,7 @@ pub(crate) struct WatchHandle {
     pub(crate) kind: ResourceKind,
     /// The watched namespace, or an empty string for all.
     namespace: String,
-    /// The watcher's current state.
+    /// The watcher's current objects and connection state.
     pub(crate) listing: watch::Receiver<WatchSnapshot>,
 }
 

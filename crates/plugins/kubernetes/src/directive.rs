@@ -87,17 +87,17 @@ pub struct K8sGateway {
     pub gateways: Vec<String>,
     /// The namespaces in which Gateways are listed. Default `namespaces`.
     pub gateway_namespaces: Vec<String>,
-    /// The labels of a Gateway have to match all of these.
+    /// The selectors that a Gateway's labels must all match.
     pub gateway_labels: Vec<LabelSelector>,
     /// The Service types to include.
     pub service_types: Vec<&'static str>,
     /// The prefixes of the annotations of external-dns, by precedence; empty for the default ones.
     pub annotation_prefixes: Vec<String>,
-    /// The labels of a Service have to match one of these.
+    /// The selectors of which a Service's labels must match at least one.
     pub service_selectors: Vec<LabelSelector>,
-    /// The labels of every object have to match all of these.
+    /// The selectors that every object's labels must all match.
     pub labels: Vec<LabelSelector>,
-    /// The annotations of every object have to match all of these.
+    /// The selectors that every object's annotations must all match.
     pub annotations: Vec<LabelSelector>,
     /// Whether Nodes resolve to their external addresses instead of their internal ones.
     pub external_nodes: bool,
@@ -105,13 +105,16 @@ pub struct K8sGateway {
     pub targets: Vec<AddressTarget>,
     /// The CNAME target for objects without an address, as an alternative to `targets`.
     pub alias: Option<Name>,
-    /// The time for which an object's lost addresses are still served. Default 10 minutes.
+    /// The time for which an object's previous addresses are still served after it has lost them.
+    /// Default 10 minutes.
     pub address_hold: Duration,
     /// The time for which the names of a deleted object are still served. Default 5 seconds.
     pub linger: Duration,
-    /// Whether objects are interpreted as external-dns does and only published, not served.
+    /// Whether names are derived by the rules of external-dns and only published to external DNS
+    /// servers, not served by this one.
     pub publish_only: bool,
-    /// The unknown names that fall through to the next stage.
+    /// The zones in which queries for unknown names are passed to the next directive, or `None` to
+    /// pass on none.
     pub fallthrough: Option<Fallthrough>,
 }
 

@@ -25,16 +25,19 @@ pub struct KubernetesHandle {
     inventory: Mutex<ObjectInventory>,
     /// The errors that currently prevent watching the objects.
     pub(crate) errors: Mutex<Vec<KubernetesSourceError>>,
-    /// See [`Self::records`].
+    /// The records, such as TXT and MX, that are served from a zone rather than from the record
+    /// table.
     pub(crate) records: watch::Sender<Arc<ZoneRecords>>,
-    /// See [`Self::has_begun`].
+    /// Whether the source is ready, or queries have waited long enough for it.
     pub(crate) has_begun: watch::Sender<bool>,
-    /// See [`Self::is_ready`].
+    /// Whether every resource kind is listed, not installed or forbidden (unless all are
+    /// forbidden), or a minute has passed.
     pub(crate) is_ready: watch::Sender<bool>,
-    /// See [`Self::is_complete`].
+    /// Whether every resource kind is listed or not installed, so that publishers may delete
+    /// records.
     pub(crate) is_complete: watch::Sender<bool>,
-    /// Whether queries for unknown names in the zones fail, because the first lists are still
-    /// pending.
+    /// Whether queries for unknown names in the zones fail, because the initial lists from the API
+    /// server are still pending.
     pub(crate) holds_zones: AtomicBool,
     /// Whether `holds_zones` also applies to the root zone.
     pub(crate) holds_root: AtomicBool,
@@ -103,8 +106,8 @@ impl KubernetesHandle {
         self.is_complete.subscribe()
     }
 
-    /// Returns whether `qname` must not be denied yet, because the pending first lists may contain
-    /// it.
+    /// Returns whether `qname` must not get a negative answer yet, because the initial lists from
+    /// the API server are pending and may contain it.
     pub fn awaits(&self, qname: &Qname) -> bool {
         let holds = |zone: &Name| {
             qname.is_within(zone) && (!zone.is_root() || self.holds_root.load(Ordering::Acquire))
@@ -135,8 +138,8 @@ impl KubernetesHandle {
             .collect()
     }
 
-    /// Returns the objects that are holding one of the lost addresses in `values`, each with the
-    /// remaining hold time.
+    /// Returns the objects that have lost one of the addresses in `values` but are still served
+    /// with it, each with the time remaining.
     pub fn address_holds(&self, values: &[String]) -> Vec<(RecordSource, Duration)> {
         let now = Instant::now();
         let remaining_hold = |entry: &InventoryEntry| {

@@ -9,7 +9,8 @@ use serde_json::{Map, Value};
 use crate::kind::ResourceKind;
 use crate::object;
 
-/// The settings and the element budget for parsing one JSON document.
+/// The settings for parsing one JSON document, and the number of array elements that may still be
+/// kept.
 struct JsonParseState<'a> {
     kind: ResourceKind,
     /// The keys of the labels and annotations to keep.
@@ -32,9 +33,9 @@ enum JsonContext {
     Items,
     /// The labels or annotations of an object, of which only the needed ones are kept.
     Pairs,
-    /// A map of labels that are all kept.
+    /// A map of labels from which no entry is dropped.
     AllPairs,
-    /// Any other value.
+    /// Any other JSON value, of which only the fields in `FIELDS` are kept.
     Field,
 }
 

@@ -27,7 +27,8 @@ pub enum ResourceKind {
     Node,
     /// `EndpointSlice`, which only Services refer to.
     EndpointSlice,
-    /// `Namespace`, whose labels the listeners of Gateways select routes by.
+    /// `Namespace`, which is watched because Gateway listeners can select routes by the labels of
+    /// their namespace.
     Namespace,
 }
 

@@ -14,9 +14,9 @@ use crate::outcome::OmissionReason;
 pub(crate) struct KubernetesMetrics {
     /// Whether all watches of a kind are connected.
     connected: IntGaugeVec,
-    /// The number of objects that have names.
+    /// The number of Kubernetes objects that provide DNS names.
     objects: IntGaugeVec,
-    /// The total number of names of these objects.
+    /// The total number of DNS names that Kubernetes objects provide.
     names: IntGaugeVec,
     /// The number of objects with a skipped name or target.
     left_out: IntGaugeVec,
@@ -85,7 +85,8 @@ impl KubernetesMetrics {
         })
     }
 
-    /// Records the current time as that of the last list or event.
+    /// Sets the last-sync gauge of `cluster` to the current time, after a list response or watch
+    /// event.
     pub(crate) fn synced(&self, cluster: &str) {
         let seconds = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         self.last_sync

@@ -137,7 +137,7 @@ pub(crate) struct DnsEndpointRecord {
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct SliceEndpoint {
     pub(crate) addresses: StringList,
-    /// The label that names the endpoint below the names of its Service.
+    /// The DNS label that is prepended to the Service's names to name this endpoint.
     pub(crate) hostname: Box<str>,
     /// The name of the Node that runs the pod.
     pub(crate) node: Box<str>,

@@ -8,13 +8,15 @@ use portolan_table::DesiredRecord;
 
 use crate::records::ZoneRecord;
 
-/// The names, records and omissions that one Kubernetes object produces.
+/// The DNS names and records that one Kubernetes object produces, and the reasons for any that are
+/// skipped.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct ObjectRecords {
     /// The names with their addresses or aliases, sorted. A name without data is waiting for its
     /// addresses.
     pub(crate) names: Vec<DesiredRecord>,
-    /// The records of other types, which need a zone.
+    /// The TXT, MX, SRV and NS records, which are served from a zone rather than from the record
+    /// table.
     pub(crate) records: Vec<ZoneRecord>,
     /// The names and values that were skipped, with the reasons.
     pub(crate) omissions: Vec<ObjectOmission>,
@@ -22,7 +24,7 @@ pub(crate) struct ObjectRecords {
     pub(crate) is_withheld: bool,
     /// The publishers that the object is restricted to. An empty list means all.
     pub(crate) publishers: Vec<Arc<str>>,
-    /// The bit set of the other kinds that the result depends on.
+    /// The bit set of the other resource kinds that these records depend on.
     pub(crate) needs: u16,
 }
 
@@ -61,8 +63,8 @@ pub enum OmissionReason {
 }
 
 impl ObjectRecords {
-    /// Removes from the omissions the names that the object provides after all. Omissions for
-    /// invalid values are kept.
+    /// Removes from the lists of skipped names those that the object provides after all. Entries
+    /// for invalid values are kept.
     pub(crate) fn drop_needless_omissions(&mut self) {
         self.omissions.retain_mut(|omission| {
             omission.reason.is_error() || {
@@ -76,7 +78,7 @@ impl ObjectRecords {
 }
 
 impl ObjectOmission {
-    /// Creates an omission without any affected names.
+    /// Creates an explanation for skipped names or values, with an empty list of affected names.
     pub(crate) fn new(
         reason: OmissionReason,
         why: impl Into<Cow<'static, str>>,

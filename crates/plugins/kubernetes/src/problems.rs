@@ -75,7 +75,7 @@ pub(crate) fn bad_object(cluster: &str, object: &ObjectKey, omission: &ObjectOmi
         .with_remedy(omission.remedy)
 }
 
-/// Returns the subject of the problems of an object.
+/// Returns the text that identifies a Kubernetes object in problem reports.
 pub(crate) fn subject(cluster: &str, object: &ObjectKey) -> String {
     format!("{object} ({cluster})")
 }

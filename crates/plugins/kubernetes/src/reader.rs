@@ -32,17 +32,17 @@ struct ObjectReader<'a> {
     template: DesiredRecord,
     /// The name of the DNSEndpoint record being read, to which errors are attributed.
     endpoint: Option<Name>,
-    /// The result so far.
+    /// The names and records derived from the object so far.
     outcome: ObjectRecords,
 }
 
 /// The maximum number of names per object.
 pub(crate) const MAX_NAMES: usize = 1_000;
 
-/// The maximum number of omissions per object and reason.
+/// The maximum number of explanations of skipped names or values per object and reason.
 const MAX_OMISSIONS: usize = 8;
 
-/// The maximum number of publishers in an annotation.
+/// The maximum number of publisher names that one annotation may list.
 const MAX_PUBLISHERS: usize = 16;
 
 /// The maximum number of characters of an invalid value that a message quotes.
@@ -210,7 +210,8 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Records an omission for those of `names` that are within the zones, if any.
+    /// Records that those of `names` that are within the directive's zones are skipped, with
+    /// `omission` as the explanation.
     fn omit(&mut self, names: &[Name], mut omission: ObjectOmission) {
         omission.names = names
             .iter()
@@ -223,7 +224,7 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Records an omission for the invalid value `text`.
+    /// Records that the invalid value `text` is skipped.
     fn reject_value(&mut self, reason: OmissionReason, text: &str, message: &str) {
         let text: String = text.chars().take(MAX_QUOTED).collect();
         self.add_omission(ObjectOmission::new(
@@ -243,7 +244,8 @@ impl ObjectReader<'_> {
         ));
     }
 
-    /// Records an omission, merging it with an earlier one that differs only in its names.
+    /// Records why names or values are skipped, merging `omission` with an earlier one that differs
+    /// only in its names.
     fn add_omission(&mut self, mut omission: ObjectOmission) {
         if omission.names.is_empty() {
             omission.names.extend(self.endpoint.clone());
@@ -263,7 +265,8 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Discards all results, and keeps their names in an omission that explains why.
+    /// Discards all records derived from the object, and lists their names as skipped for the
+    /// reason `why`.
     fn deselect(&mut self, why: &'static str) {
         let found = std::mem::take(&mut self.outcome);
         let mut names: Vec<Name> = found.names.into_iter().map(|it| it.name).collect();
@@ -278,7 +281,7 @@ impl ObjectReader<'_> {
         );
     }
 
-    /// Normalizes and returns the result.
+    /// Normalizes and returns the names and records derived from the object.
     fn finish(self) -> ObjectRecords {
         let mut outcome = self.outcome;
         outcome.publishers = self.template.publishers;

@@ -11,7 +11,8 @@ use portolan_table::{LayerId, LayerLookup, RecordTable};
 use crate::directive::PLUGIN;
 use crate::handle::KubernetesHandle;
 
-/// A stage that wraps a block's zone stage to apply the `k8s_gateway` rules for unknown names.
+/// A query processing stage that wraps a server block's zone lookup to apply the `k8s_gateway`
+/// rules for unknown names.
 pub struct GatewayStage {
     /// The sources of the `k8s_gateway` directives.
     sources: Vec<Arc<KubernetesHandle>>,
@@ -20,9 +21,10 @@ pub struct GatewayStage {
     /// The loading progress of the block's sources.
     startup: StartupProgress,
     table: Arc<RecordTable>,
-    /// The layers of the block.
+    /// The record table layers that the server block searches.
     layers: Vec<LayerId>,
-    /// The wrapped zone stage, if the block has zones.
+    /// The wrapped stage that answers queries from zones, or `None` if the server block has no
+    /// zones.
     zones: Option<Arc<dyn Stage>>,
 }
 
@@ -51,7 +53,8 @@ impl GatewayStage {
         }
     }
 
-    /// Wraps the zone stage, or returns it unchanged if the block has no answering `k8s_gateway`.
+    /// Wraps `zones`, the stage that answers from zones, or returns it unchanged if no
+    /// `k8s_gateway` of the server block answers queries.
     pub fn wrap(self, zones: Option<Arc<dyn Stage>>) -> Vec<Arc<dyn Stage>> {
         match self.sources.is_empty() {
             true => zones.into_iter().collect(),
@@ -59,8 +62,8 @@ impl GatewayStage {
         }
     }
 
-    /// Returns whether `result` denies or passes on the query, and no local layer contains the
-    /// name.
+    /// Returns whether `result` is a negative answer or passes the query on, and the name is in
+    /// none of the server block's record table layers.
     fn is_unknown_name(&self, qname: &Qname, qtype: Rtype, result: &StageResult) -> bool {
         // While the block waits for its sources, it holds such queries back itself.
         let is_denied = match result {

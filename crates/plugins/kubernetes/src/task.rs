@@ -29,7 +29,8 @@ pub struct KubernetesSink {
     pub layer: LayerId,
     /// The channel to the builder of the record table.
     pub table: mpsc::Sender<ChangeBatch>,
-    /// The desired state for publishers, or `None` if there are none.
+    /// The store of records to publish to external DNS servers, or `None` if there are no
+    /// publishers.
     pub desired: Option<DesiredState>,
 }
 
@@ -52,9 +53,11 @@ struct KubernetesTask {
 /// The progress of the initial listing of all watched kinds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SyncProgress {
-    /// Some kind has not answered yet, or all kinds are forbidden.
+    /// The API server has not yet answered the list request for some resource kind, or forbids all
+    /// kinds.
     Waiting,
-    /// Every kind has answered, but listing at least one of them is forbidden.
+    /// The API server has answered the list requests for all resource kinds, but forbids at least
+    /// one.
     Settled,
     /// Every kind has been listed or is not installed.
     Complete,
@@ -63,8 +66,8 @@ enum SyncProgress {
 /// The minimum time between updates. Changes within it are processed together.
 const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The time for which queries wait for the first lists, and for which no kind is served without the
-/// others.
+/// The time for which DNS queries wait for the initial lists from the API server. During it, no
+/// resource kind is served until all are listed.
 const QUERY_HOLD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time for which unknown names in the root zone fail while the first lists are pending.
@@ -144,8 +147,8 @@ impl KubernetesTask {
         }
     }
 
-    /// Passes the current objects to the inventory, and repeats that if they require other kinds to
-    /// be watched.
+    /// Passes the watchers' current objects to the object inventory, and repeats that if they
+    /// require other resource kinds to be watched.
     fn update(&mut self, public: PublicAddresses, now: Instant) -> SyncProgress {
         loop {
             let (mut objects, mut progress, mut errors) =

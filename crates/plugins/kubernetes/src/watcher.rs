@@ -233,7 +233,8 @@ impl KindWatcher {
         self.shared.changed.send_replace(());
     }
 
-    /// Counts a failure and updates the state. A new state is logged.
+    /// Counts a failed API request and updates the watcher's connection state, logging it if it has
+    /// changed.
     fn record_failure(&self, failure: &ApiRequestError) {
         self.shared
             .increment(&self.shared.families.errors, self.kind, &failure.code());

@@ -21,8 +21,8 @@ pub(crate) struct PoolAnswer {
 }
 
 impl PoolAnswer {
-    /// Computes the next answer from the current states of the targets, which must be sorted by
-    /// tier.
+    /// Computes the addresses and TTL to serve next from the current states of the targets, which
+    /// must be sorted by failover tier.
     pub(crate) fn next(
         &self,
         pool: &PoolDefinition,
@@ -81,8 +81,8 @@ impl PoolAnswer {
     }
 }
 
-/// Returns the addresses of the targets in `states`, from the first tier that has at least
-/// `min_count` of them in one address family.
+/// Returns the addresses of the targets whose state is in `states`, from the first failover tier
+/// that has at least `min_count` of them in one address family.
 fn first_tier(
     targets: &[TargetStatus],
     states: &[TargetState],

@@ -62,7 +62,7 @@ struct PoolDraft {
     pool: PoolDefinition,
     /// Targets marked `off`. They are kept apart because another line may list them as well.
     off: Vec<PoolTarget>,
-    /// The number of `backup` lines so far, which is the tier of the last one.
+    /// The number of `backup` lines so far, which is also the failover tier of the last one.
     backups: u8,
     /// The check timeout, if configured explicitly.
     timeout: Option<Duration>,
@@ -287,7 +287,7 @@ impl PoolDraft {
     }
 }
 
-/// Inserts a target after the other targets of its tier.
+/// Inserts a target after the other targets of its failover tier.
 fn insert(targets: &mut Vec<PoolTarget>, target: PoolTarget) {
     targets.insert(targets.partition_point(|it| it.tier <= target.tier), target);
 }
@@ -327,7 +327,7 @@ fn parse_address_source(
     source.map_err(|remedy| words.error_at(token, format!("'{}': {remedy}", token.text)))
 }
 
-/// Parses an address of `all_down`.
+/// Parses a fallback address of the `all_down` property, which is served when no target is up.
 fn parse_fallback(words: &ArgumentCursor<'_>, token: &Token) -> Result<AddressTarget, ConfigError> {
     reject_property_name(words, token)?;
     token

@@ -25,7 +25,7 @@ impl PoolGroup {
             .map(ActivePool::status)
     }
 
-    /// Returns the pools that depend on the public address.
+    /// Returns the pools that depend on this host's public (WAN) address.
     pub fn public(&self) -> Vec<Arc<PoolDefinition>> {
         self.lock()
             .iter()
@@ -34,7 +34,7 @@ impl PoolGroup {
             .collect()
     }
 
-    /// Returns each pool with the addresses of its host names.
+    /// Returns each pool with its host name targets replaced by their current addresses.
     pub fn resolved(&self) -> Vec<SharedPool> {
         self.lock()
             .iter()

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::status::HostStatus;
 
-/// The latest result for each host name of a server block.
+/// The latest lookup result for each host name that is a target in a server block's pools.
 pub(crate) type HostLookups = BTreeMap<Arc<str>, HostStatus>;
 
 /// The maximum number of lookups in progress in the process. Each occupies a thread.
@@ -28,10 +28,12 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 const MAX_INTERVAL: Duration = Duration::from_mins(1);
 
-/// The delay after a failed lookup. It doubles with each further failure, up to the interval.
+/// The delay after a failed host name lookup. It doubles with each further failure, up to the
+/// regular lookup interval.
 const FIRST_RETRY: Duration = Duration::from_millis(500);
 
-/// Starts a task for each host name of `pools`. Dropping the set stops them.
+/// Starts a lookup task for each host name target of `pools`. Dropping the returned task set stops
+/// them.
 pub(crate) fn spawn_lookups(
     pools: &[Arc<PoolDefinition>],
     hosts: &watch::Sender<HostLookups>,

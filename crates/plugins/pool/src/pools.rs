@@ -18,18 +18,19 @@ use crate::problems;
 use crate::running::ActivePool;
 use crate::status::{HostStatus, PoolStatus};
 
-/// The state that all pools of the process share: probes, cluster votes and the served groups.
-/// Clones share the same state.
+/// The state that all address pools of the process share: health probes, the cluster members' votes
+/// on target health, and the running pools of each server block. Clones share the same state.
 #[derive(Clone)]
 pub struct PoolRegistry {
     prober: HealthProber,
     /// The public addresses of this host.
     public: watch::Receiver<PublicAddresses>,
-    /// The votes of the other cluster members.
+    /// The other cluster members' votes on whether each target is up.
     count: watch::Sender<PeerVotes>,
-    /// The groups that are currently served. Also signalled whenever their votes may have changed.
+    /// The running pools, grouped by server block. Also signalled whenever this server's votes on
+    /// their targets' health may have changed.
     served: watch::Sender<Vec<Arc<PoolGroup>>>,
-    /// Reports that this member abstains.
+    /// Reports that this server abstains from the cluster's vote on target health.
     reporter: Arc<ProblemReporter>,
     /// Limits the lookups of host names that are in progress.
     lookups: Arc<Semaphore>,
@@ -41,9 +42,10 @@ pub struct PoolSink {
     pub layer: LayerId,
     /// The channel to the builder of the record table.
     pub table: mpsc::Sender<ChangeBatch>,
-    /// The desired state for publishers, or `None` if there are none.
+    /// The store of records to publish to external DNS servers, or `None` if there are no
+    /// publishers.
     pub desired: Option<DesiredState>,
-    /// A callback that runs once the first rows are visible.
+    /// A callback that runs once the pools' first records are visible to queries.
     pub loaded: Option<Box<dyn FnOnce() + Send>>,
 }
 
@@ -143,7 +145,8 @@ impl PoolRegistry {
         }
     }
 
-    /// Replaces the groups that are shown in status output and that vote in the cluster.
+    /// Replaces the groups of pools that are shown in status output and whose health check results
+    /// are shared with the cluster.
     pub fn serve(&self, groups: Vec<Arc<PoolGroup>>) {
         self.served.send_replace(groups);
     }
@@ -157,8 +160,8 @@ impl PoolRegistry {
         all
     }
 
-    /// Exchanges votes with the cluster: sends this member's `ballot` and receives the others'
-    /// `count`. Never returns.
+    /// Exchanges votes on target health with the cluster: sends this server's through `ballot` and
+    /// receives the other members' through `count`. Never returns.
     pub async fn vote(
         self,
         ballot: watch::Sender<HealthBallot>,
@@ -181,8 +184,8 @@ impl PoolRegistry {
         }
     }
 
-    /// Stores the votes of the other members, and reports when this member starts or stops
-    /// abstaining.
+    /// Stores the other cluster members' votes on target health, and reports when this server
+    /// starts or stops abstaining from the vote.
     pub fn set_votes(&self, count: PeerVotes) {
         let abstains = count.abstains;
         match (self.count.send_replace(count).abstains, abstains) {

@@ -20,7 +20,8 @@ const PLUGIN: &str = "pool";
 /// The maximum number of targets that the detail of a problem names.
 const MAX_NAMED: usize = 3;
 
-/// The cause shown for a target that is down although it passes its checks on this server.
+/// The cause shown for a target that passes its checks on this server, but is down because other
+/// cluster members report it as failing.
 pub(crate) const OUTVOTED: &str = "other members see it down";
 
 pub(crate) fn all_down(pool: &PoolStatus) -> Problem {

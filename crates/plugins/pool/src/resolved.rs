@@ -18,7 +18,8 @@ pub(crate) struct ResolvedPool {
     pub(crate) truncated: Vec<Arc<str>>,
 }
 
-/// Gives each address of a host name the tier, the weight and the `off` flag of that name.
+/// Replaces each host name target of `pool` with its addresses, which inherit its failover tier,
+/// weight and `off` flag.
 pub(crate) fn resolve(pool: &PoolDefinition, hosts: &[HostStatus]) -> ResolvedPool {
     let fixed = |address| AddressSource::Address(AddressTarget::Fixed(address));
     // Docker hands the address of a stopped container to the next one that starts.

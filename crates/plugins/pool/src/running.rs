@@ -23,7 +23,7 @@ pub(crate) struct ActivePool {
     /// The pool as configured.
     pub(crate) pool: Arc<PoolDefinition>,
     pub(crate) resolved: SharedPool,
-    /// The lookups that `resolved` was made from.
+    /// The host name lookup results from which `resolved` was built.
     hosts: Vec<HostStatus>,
     /// The pool's first name, without the final dot.
     pub(crate) name: Arc<str>,
@@ -32,7 +32,8 @@ pub(crate) struct ActivePool {
     targets: Vec<ProbedTarget>,
     /// The public addresses from which `targets` was built, or `None` if it must be rebuilt.
     public: Option<PublicAddresses>,
-    /// Whether an IPv4 address and an IPv6 address, respectively, have been published.
+    /// Whether the pool has published an IPv4 address (index 0) and an IPv6 address (index 1) to
+    /// external DNS servers.
     published_families: [bool; 2],
 }
 
@@ -41,9 +42,11 @@ struct ProbedTarget {
     status: TargetStatus,
     /// One probe for each of the pool's checks.
     probes: Vec<Arc<HealthProbe>>,
-    /// The ID of the target in cluster votes, or `None` if it is not voted on.
+    /// The hash that identifies the target when cluster members vote on its health, or `None` if
+    /// they do not vote on it.
     digest: Option<u64>,
-    /// This server's vote: whether all probes pass, or `None` if they have not decided.
+    /// This server's vote on the target's health: whether all its probes pass, or `None` if they
+    /// have no result yet.
     vote: Option<bool>,
 }
 
@@ -182,9 +185,9 @@ impl ActivePool {
         rows
     }
 
-    /// Returns the pool's desired records for publishers. A name without addresses is left
-    /// unchanged by them, so a restart does not publish a backup while the public address or a host
-    /// name is being looked up.
+    /// Returns the pool's records to publish to external DNS servers. Publishers leave a name
+    /// without addresses unchanged, so a restart does not publish a backup while the public address
+    /// or a host name is being looked up.
     pub(crate) fn desired_records(&mut self, public: &PublicAddresses) -> Vec<DesiredRecord> {
         let listed = || self.pool.targets.iter().filter(|it| !it.is_off);
         let is_waiting = listed()
@@ -223,7 +226,8 @@ impl ActivePool {
         records
     }
 
-    /// Returns the pool's entries in this member's ballot.
+    /// Returns this server's health votes for the cluster: each target's ID and whether it is up,
+    /// or `None` if undecided.
     pub(crate) fn votes(&self) -> impl Iterator<Item = (u64, Option<bool>)> {
         self.targets
             .iter()
@@ -302,7 +306,8 @@ impl ActivePool {
 }
 
 impl ProbedTarget {
-    /// Updates the target's state from its probes and the cluster's votes.
+    /// Updates the target's health state from its local probes and the other cluster members' votes
+    /// on whether it is up.
     fn update(&mut self, count: &PeerVotes, agree: Option<u8>) {
         if self.probes.is_empty() {
             return;

@@ -22,9 +22,9 @@ use crate::resolved::SharedPool;
 #[derive(Debug)]
 struct PoolSelector(HashMap<Name, SharedPool>);
 
-/// Returns the response filter for a block's pools, or `None` if they need none, which keeps the
-/// block on the fast path. `has_zones` is whether the block serves zones, and `aliases` returns the
-/// names that a name also has in aliases of those zones.
+/// Returns the response filter that selects and orders the addresses of a server block's pools, or
+/// `None` if they need none, which keeps the block on the fast path. `has_zones` is whether the
+/// block serves zones, and `aliases` maps a name to its equivalents in aliases of those zones.
 pub fn response_filter(
     configured: &[Located<Arc<PoolDefinition>>],
     resolved: &[SharedPool],

@@ -41,9 +41,11 @@ pub struct TargetStatus {
     pub address: IpAddr,
     /// The failover tier, where 0 is the preferred one.
     pub tier: u8,
-    /// The state that results from the votes.
+    /// The target's health state, as decided by this server's probes and the votes of other cluster
+    /// members.
     pub state: TargetState,
-    /// The valid votes, including that of this server.
+    /// The count of the cluster members' valid votes on the target's health, including that of this
+    /// server.
     pub votes: VoteTally,
     /// Whether this server's latest probes contradict the earlier ones.
     pub is_in_doubt: bool,

@@ -18,7 +18,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::report::problems::{SOURCE_GRACE, names_not_gathered};
 
-/// The task that merges the records of all of a block's sources into its desired state.
+/// The task that merges the records of all sources in a server block into the set to publish to
+/// external DNS servers.
 pub struct DesiredCollector {
     /// The block's primary source, which receives the merged records.
     pub lead: PublishInput,
@@ -34,18 +35,20 @@ pub struct DesiredCollector {
     pub traefik_is_wan: bool,
 }
 
-/// One source's input to the collector that merges a block's names for its publishers.
+/// The records and loading state of one source, as input to the task that merges a server block's
+/// names for publishing.
 #[derive(Clone, Default)]
 pub struct PublishInput {
-    /// The feed of the source's rows, for sources that produce no desired records themselves.
+    /// The subscription to the source's rows in the record table, for sources that do not produce
+    /// records to publish themselves.
     pub feed: SourceFeed,
     /// Whether all the source's files have been read or all its Kubernetes kinds listed. `None` for
     /// other sources.
     pub is_complete: Option<watch::Receiver<bool>>,
-    /// The source's own desired records.
+    /// The records that this source alone requests to publish.
     pub own: DesiredState,
-    /// The merged desired records of the whole block, if this is its primary source. They survive a
-    /// reload with the source.
+    /// The merged records to publish for the whole server block, if this is its primary source.
+    /// They survive a reload as long as the source does.
     pub collected: DesiredState,
     /// Whether `collected` has been filled for the active configuration.
     pub is_collected: watch::Sender<bool>,
@@ -55,13 +58,14 @@ pub struct PublishInput {
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
 impl DesiredCollector {
-    /// Returns a receiver for whether the first merge has finished.
+    /// Returns a receiver that becomes `true` once the sources' records have been merged for the
+    /// first time.
     pub fn is_collected(&self) -> watch::Receiver<bool> {
         self.lead.is_collected.subscribe()
     }
 
-    /// Spawns the collector after its predecessor was cancelled. The predecessor's result covers
-    /// other zones and sources, so new publishers wait for this one.
+    /// Spawns this collector once that of the previous configuration has been cancelled. The old
+    /// result covers other zones and sources, so new publishers wait for this collector's.
     pub(crate) fn spawn(self, tasks: &TaskTracker, stop: CancellationToken) {
         self.lead.is_collected.send_replace(false);
         tasks.spawn(stop.clone().run_until_cancelled_owned(self.run(stop)));
@@ -130,8 +134,8 @@ impl DesiredCollector {
         true
     }
 
-    /// Merges the desired records of all layers, dropping those that a label or an earlier layer
-    /// shadows.
+    /// Merges the records to publish from `layers`, one per directive in lookup order. Drops those
+    /// that a container label or an earlier directive overrides.
     fn merge(&self, layers: &[DesiredBySource]) -> DesiredBySource {
         let mut all = Vec::new();
         for (index, layer) in layers.iter().enumerate() {

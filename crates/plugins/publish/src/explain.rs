@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The state of a name at one publisher, as described in an explanation.
+/// The description of a name's state at one publisher, for the output of `portolan explain`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublicationItem {
     /// The name of the publisher.
@@ -33,7 +33,8 @@ pub enum PublishState {
     Pending,
     /// The publisher is in dry-run mode and changes nothing.
     DryRun,
-    /// The named cluster member publishes instead of this one, and has the details.
+    /// The cluster member with this name publishes instead of this server, so only that member
+    /// knows the name's state.
     Elsewhere(String),
     /// The name is published on the external server.
     Published,
@@ -57,7 +58,7 @@ pub struct PublishFailure {
     pub hint: &'static str,
 }
 
-/// The state of one publisher in one zone, as shown on the home page.
+/// The state of one publisher in one zone, as shown on the home page of the web console.
 #[derive(Clone, Debug, Default)]
 pub struct PublisherZoneStatus {
     /// The name of the publisher.
@@ -70,13 +71,13 @@ pub struct PublisherZoneStatus {
     pub elsewhere: Option<String>,
     /// The current failure, if any.
     pub failure: Option<PublishFailure>,
-    /// The number of names that are desired or skipped.
+    /// The number of names that the publisher should publish in the zone or has skipped.
     pub names: usize,
     /// The number of names that are published.
     pub published: usize,
 }
 
-/// The remedy for contested names.
+/// The suggested fix for names that several servers keep overwriting or deleting.
 const CONTESTED_REMEDY: &str = "Give each server that publishes to this zone its own owner.";
 
 impl PublishState {

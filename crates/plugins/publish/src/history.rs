@@ -16,7 +16,7 @@ use crate::schedule::CycleTiming;
 pub(crate) struct ChangeHistory {
     /// The latest outcome for each name.
     past: BTreeMap<Name, NameHistory>,
-    /// The time at which each of our names stopped being desired.
+    /// The time at which each name that this publisher owns was no longer requested by any source.
     unwanted: BTreeMap<Name, Instant>,
 }
 
@@ -28,7 +28,7 @@ struct NameHistory {
     count: u32,
     /// The time of the latest occurrence.
     at: Instant,
-    /// The time after `at` during which the same change is skipped.
+    /// The time after `at` during which the same change is not attempted again.
     wait: Duration,
 }
 
@@ -45,13 +45,15 @@ enum ChangeEvent {
     Error(String, ChangeOp, u64),
 }
 
-/// The time for which a change that does not help is skipped.
+/// The time for which a change is not attempted again after it was refused or had no lasting
+/// effect.
 const COOLDOWN: Duration = Duration::from_hours(1);
 
 /// The number of identical writes after which a name counts as unstable.
 const MAX_REPEATED_WRITES: u32 = 3;
 
-/// The number of deletions in a row after which a name counts as contested.
+/// The number of consecutive deletions of a name after which another server is assumed to be
+/// recreating it.
 const MAX_REPEATED_DELETIONS: u32 = 2;
 
 impl ChangeHistory {
@@ -66,8 +68,8 @@ impl ChangeHistory {
         });
     }
 
-    /// Removes from `plan` the deletions of names that were desired less than `linger` ago. Returns
-    /// when the next such deletion is due.
+    /// Removes from `plan` the deletions of names that a source still requested less than `linger`
+    /// ago. Returns when the next such deletion is due, if any.
     pub(crate) fn linger(
         &mut self,
         plan: &mut ZonePlan,

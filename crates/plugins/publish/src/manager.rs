@@ -42,7 +42,7 @@ struct PublishersState {
     on_change: Arc<ChangeCallback>,
     wan: WanMonitor,
     running: Mutex<Vec<RunningPublisher>>,
-    /// Cancels the collectors of the active configuration.
+    /// Cancels the active configuration's tasks that merge the records to publish.
     collectors_stop: Mutex<CancellationToken>,
     tasks: TaskTracker,
     /// Cancels all publishers and collectors.
@@ -53,24 +53,25 @@ struct PublishersState {
 pub struct PlannedPublisher {
     /// The publisher's settings.
     pub directive: Publish,
-    /// The layer of the source whose names are published.
+    /// The record table layer of the source whose names are published.
     pub layer: LayerId,
-    /// The desired records of that source.
+    /// The records that the source requests to publish.
     pub desired: DesiredState,
     /// The leader election among cluster members, if the block is clustered.
     pub election: Option<PublisherElection>,
     /// For each source of the block, whether it has loaded completely.
     pub complete: Vec<watch::Receiver<bool>>,
-    /// The collector of the block's names. Only the block's first publisher carries it.
+    /// The task that merges the names of the server block's sources. `None` except for the block's
+    /// first publisher.
     pub collector: Option<DesiredCollector>,
 }
 
 /// A running publisher and the handles to control it.
 struct RunningPublisher {
     directive: Publish,
-    /// The layer of the source whose names are published.
+    /// The record table layer of the source whose names are published.
     layer: LayerId,
-    /// The desired records of that source.
+    /// The records that the source requests to publish.
     wanted: watch::Receiver<DesiredBySource>,
     /// Counts the operator's confirmations of deletions above `max_delete`.
     confirmed: watch::Sender<u64>,
@@ -141,7 +142,7 @@ impl Publishers {
         }
     }
 
-    /// Stops the current collectors and starts the given ones.
+    /// Stops the running tasks that merge the records to publish, and starts `collectors` instead.
     pub fn replace_collectors(&self, collectors: impl IntoIterator<Item = DesiredCollector>) {
         let mut stop = self
             .0
@@ -154,7 +155,8 @@ impl Publishers {
         }
     }
 
-    /// Runs one cycle of a publisher. If `desired` is `None`, withdraws all records that it owns.
+    /// Synchronizes a publisher's zones with `desired` once. If `desired` is `None`, withdraws all
+    /// records that the publisher owns.
     pub async fn run_once(
         &self,
         directive: &Publish,
@@ -175,7 +177,7 @@ impl Publishers {
         }
     }
 
-    /// Runs one cycle of a publisher against `provider`.
+    /// Synchronizes a publisher's zones once, using `provider`.
     async fn run_once_with(
         &self,
         provider: impl Provider,
@@ -278,8 +280,8 @@ impl Publishers {
         })
     }
 
-    /// Confirms the deletions that a publisher is holding back. Returns whether the publisher
-    /// exists.
+    /// Confirms the deletions that a publisher is holding back because they exceed `max_delete`.
+    /// Returns whether the publisher exists.
     pub fn confirm(&self, publisher: &str) -> bool {
         let running = self.lock();
         let found = running.iter().find(|it| it.directive.name == publisher);
@@ -288,7 +290,8 @@ impl Publishers {
             .is_some()
     }
 
-    /// Returns whether every publisher has synchronized all its zones once, or is on standby.
+    /// Returns whether every publisher has synchronized all its zones once, or is on standby
+    /// because another cluster member publishes.
     fn are_ready(&self) -> bool {
         let reports = self.0.reports.all();
         let is_ready = |running: &RunningPublisher| {

@@ -29,7 +29,8 @@ pub struct OwnershipNames {
     wildcard: String,
 }
 
-/// Another program whose records are taken over, with the owner id that they must have.
+/// A rule for adopting records: the other program that wrote them, and the owner id that they must
+/// have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdoptionRule {
     /// The program that wrote the ownership records.
@@ -71,7 +72,7 @@ pub(crate) fn publishable_types(name: &Name) -> impl Iterator<Item = Rtype> + us
     types.iter().copied()
 }
 
-/// Returns the text of our ownership records for the owner id `owner`.
+/// Returns the text of the TXT record that marks an RRset as belonging to the owner id `owner`.
 pub fn text(owner: &str) -> String {
     format!("heritage=external-dns,external-dns/owner={owner}")
 }

@@ -48,7 +48,8 @@ pub trait ZoneContent {
         false
     }
 
-    /// Returns the provider-specific properties that a source has given to an RRset.
+    /// Returns the provider-specific properties that a record source has set on an RRset, or `None`
+    /// if there are none.
     fn provider_specific(&self, _name: &Name, _rtype: Rtype) -> Option<Arc<ProviderSpecific>> {
         None
     }
@@ -64,9 +65,9 @@ pub trait ZoneContent {
 pub struct ZonePlan {
     /// The changes, sorted by name.
     pub changes: Vec<NameChange>,
-    /// The names that are skipped in whole or in part, with the reason.
+    /// The names that the plan leaves unchanged in whole or in part, with the reason.
     pub skipped: BTreeMap<Name, SkipReason>,
-    /// The skipped names whose existing records a takeover would replace.
+    /// The skipped names that the user could publish by taking over their existing records.
     pub claimable: BTreeSet<Name>,
     /// The number of RRsets in the zone that this publisher owns.
     pub owned: usize,
@@ -97,7 +98,8 @@ pub struct RrsetChange {
     pub ownership_name: Option<Name>,
     /// The current RRset, or `None` if it does not exist.
     pub before: Option<RecordSet>,
-    /// The ownership record that entitles us to change the RRset, or `None` if there is none yet.
+    /// The TXT ownership record that entitles this publisher to change the RRset, or `None` if
+    /// there is none yet.
     pub proof: Option<OwnershipProof>,
     /// Whether `proof` is our own ownership record, rather than one that is being taken over.
     pub is_owned: bool,
@@ -112,9 +114,10 @@ pub struct RecordSet {
     pub ttl: u32,
     /// Whether Cloudflare proxies the RRset.
     pub is_proxied: bool,
-    /// The provider-specific properties that a source sets for a webhook.
+    /// The provider-specific properties that a record source sets for an external-dns webhook, if
+    /// any.
     pub provider_specific: Option<Arc<ProviderSpecific>>,
-    /// The values, in ascending order.
+    /// The RDATA of the RRset's records, in ascending order.
     pub data: Vec<Rdata>,
 }
 
@@ -143,9 +146,9 @@ pub enum ChangeOp {
 /// The reason why a publisher leaves a name unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SkipReason {
-    /// The category of the reason.
+    /// The category of the reason for skipping the name.
     pub state: NameState,
-    /// A human-readable explanation.
+    /// A human-readable explanation of why the name is skipped.
     pub why: String,
 }
 
@@ -156,7 +159,7 @@ pub enum NameState {
     Published,
     /// The name has a manually created record.
     Manual,
-    /// The name belongs to another owner.
+    /// The name's records at the provider belong to another owner id.
     Foreign,
     /// The desired records cannot coexist with an existing or another desired record.
     Conflict,
@@ -164,13 +167,13 @@ pub enum NameState {
     Outside,
     /// The name has only addresses that are not published, such as private ones.
     Private,
-    /// The name has no address yet, or a member that may want it is missing.
+    /// The name has no address yet, or a cluster member that may want it published is missing.
     Waiting,
     /// The name's deletion is part of a mass deletion that needs confirmation.
     Held,
-    /// The server refuses the change.
+    /// The DNS provider refuses the change to the name.
     Refused,
-    /// The server accepts the change but stores different values.
+    /// The DNS provider accepts the change but stores different values.
     Unstable,
     /// Another publisher with the same owner id keeps recreating the name.
     Contested,
@@ -189,7 +192,8 @@ pub struct PlanSettings {
     pub types: Vec<Rtype>,
     /// The addresses that may be published.
     pub networks: AddressFilter,
-    /// The substitute for addresses that `networks` excludes.
+    /// The value to publish instead of addresses that `networks` excludes, or `None` to leave them
+    /// out.
     pub target: Option<SubstituteTarget>,
     /// The TTL of desired records that specify none, in seconds.
     pub ttl: u32,
@@ -197,20 +201,20 @@ pub struct PlanSettings {
     pub min_ttl: u32,
     /// The maximum TTL, in seconds.
     pub max_ttl: u32,
-    /// The domains that are proxied unless a source overrides it; `None` if the provider has no
-    /// proxy.
+    /// The domains whose records Cloudflare proxies unless a record source overrides it; `None` if
+    /// the provider has no proxy.
     pub proxied: Option<Vec<DomainFilter>>,
-    /// The way in which ownership is recorded.
+    /// The way in which the publisher records which RRsets it owns.
     pub ownership: OwnershipMode,
     /// The naming scheme of ownership records.
     pub ownership_names: OwnershipNames,
     /// Whether the provider allows a CNAME record at the zone apex.
     pub has_apex_alias: bool,
-    /// The limit on deletions without confirmation.
+    /// The limit on how many RRsets one synchronization may delete without the user's confirmation.
     pub max_delete: DeletionLimit,
     /// The other programs and owner ids whose records are taken over.
     pub adopt: Vec<AdoptionRule>,
-    /// The key for encrypted ownership records that are taken over.
+    /// The key that decrypts external-dns ownership records during adoption, if one is configured.
     pub ownership_key: Option<OwnershipKey>,
     /// Whether the provider accepts provider-specific properties.
     pub has_provider_specific: bool,
@@ -221,11 +225,11 @@ pub struct PlanSettings {
 /// The way in which a publisher records which RRsets it owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnershipMode {
-    /// In a separate TXT record.
+    /// Ownership is recorded in a separate TXT record.
     Txt,
-    /// In the provider's comment field of the record.
+    /// Ownership is recorded in the record's comment field at the provider.
     Comment,
-    /// Only in the memory of this process.
+    /// Ownership is recorded only in the memory of this process.
     None,
 }
 
@@ -241,12 +245,13 @@ pub enum SyncPolicy {
     CreateOnly,
 }
 
-/// The limit on how many RRsets one cycle may delete without confirmation.
+/// The limit on how many RRsets one synchronization of a zone may delete without the user's
+/// confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeletionLimit {
-    /// A percentage of the RRsets that we own.
+    /// At most this percentage of the RRsets that the publisher owns may be deleted.
     Share(u8),
-    /// A number of RRsets.
+    /// At most this number of RRsets may be deleted.
     Count(usize),
 }
 
@@ -305,8 +310,8 @@ impl ZoneContent for Zone {
 }
 
 impl ZonePlan {
-    /// Reports as skipped the adoptable names that are not desired. They are not deleted, because
-    /// other hosts may share their owner id.
+    /// Marks as skipped the names that could be adopted from another program but that no source
+    /// wants. They are not deleted, because other hosts may share their owner id.
     fn skip_adoptable(&mut self, nodes: &ZoneIndex<'_>, goals: &ZoneGoals<'_>) {
         for name in nodes.names() {
             if goals.contains(name) || self.skipped.contains_key(name) {
@@ -323,7 +328,7 @@ impl ZonePlan {
         }
     }
 
-    /// Removes the changes that the policy forbids.
+    /// Removes the planned changes that the sync policy (such as upsert-only) forbids.
     fn apply_policy(&mut self, settings: &PlanSettings) {
         self.changes.retain(|change| match settings.policy {
             SyncPolicy::Sync => true,
@@ -448,8 +453,8 @@ impl RecordSet {
 }
 
 impl OwnershipProof {
-    /// Finds the first record in a TXT RRset from which `owner` extracts an owner id, and returns
-    /// that id with the proof.
+    /// Finds the first record in a TXT RRset from which `owner` extracts an owner id. Returns that
+    /// id and a copy of the RRset as proof of ownership, or `None` if no record matches.
     fn find(
         name: &Name,
         set: RrsetRef<'_>,
@@ -480,7 +485,7 @@ impl fmt::Display for ChangeOp {
 }
 
 impl NameState {
-    /// All states.
+    /// All publishing states of a name.
     pub const ALL: [Self; 11] = [
         Self::Published,
         Self::Manual,

@@ -56,11 +56,11 @@ pub trait Provider: Send + 'static {
         0
     }
 
-    /// Notes that another member may publish the desired records under our owner id, so that those
-    /// values can count as ours.
+    /// Notes that another cluster member may publish the desired records under our owner id, so
+    /// that those values can count as ours.
     fn expect_others(&mut self, _wanted: &DesiredBySource) {}
 
-    /// Releases the resources that a cycle needed, such as connections.
+    /// Releases the resources that a synchronization cycle needed, such as connections.
     fn end_cycle(&mut self);
 }
 
@@ -73,7 +73,7 @@ pub struct NameLookups<'a> {
     pub(crate) settings: Option<&'a PlanSettings>,
 }
 
-/// The result of applying a list of changes.
+/// The result of applying a list of record changes at a DNS provider.
 #[derive(Debug, Default)]
 pub struct ApplyResult {
     /// The outcome of each change, in order. After a failure, only the earlier changes are

@@ -45,18 +45,19 @@ pub struct Publisher<P> {
     discovery: Option<ManagedZone>,
     /// The publisher's candidacy in the cluster's leader election, if it is in a cluster.
     candidacy: Option<Candidacy>,
-    /// The tracking of the public address, if enabled.
+    /// The subscription to the host's public IP address, or `None` if the publisher does not follow
+    /// it.
     public: Option<PublicAddressTracker>,
-    /// The latest known state of the other members.
+    /// The latest known publishing state of the other cluster members.
     others: PeerPublishState,
-    /// Whether the publisher exits after one cycle.
+    /// Whether the publisher exits after synchronizing each zone once.
     is_once: bool,
     /// Whether the publisher is deleting all of its records, and therefore needs complete listings.
     is_withdrawing: bool,
     reports: PublishReports,
     families: PublishFamilies,
-    /// This publisher's contribution to the legacy gauge of published names, which all publishers
-    /// share.
+    /// This publisher's contribution to the gauge `external_dns_docker_records_managed`, which all
+    /// publishers share.
     legacy_gauge_share: i64,
     /// Called after names have been changed at the provider.
     on_change: Box<ChangeCallback>,
@@ -66,12 +67,12 @@ pub struct Publisher<P> {
 /// A callback that receives a zone and the names in it that were changed.
 pub(crate) type ChangeCallback = dyn Fn(&Name, &[&Name]) + Send + Sync;
 
-/// The state that a publisher keeps for one zone between cycles.
+/// The state that a publisher keeps for one zone between synchronization cycles.
 struct ManagedZone {
     apex: Name,
     schedule: CycleSchedule,
     history: ChangeHistory,
-    /// The latest report on the zone.
+    /// The latest publishing status of the zone and its names.
     report: Arc<ZoneStatus>,
     /// The names that we own or may own by now. They are looked up individually if the zone cannot
     /// be listed.
@@ -80,7 +81,8 @@ struct ManagedZone {
     is_known: bool,
     /// The names whose deletion is held back because too many would be deleted at once.
     held: BTreeSet<Name>,
-    /// The held names whose deletion the user has since confirmed.
+    /// The names whose deletion was held back as a mass deletion and that the user has since
+    /// confirmed.
     confirmed: BTreeSet<Name>,
     /// The changes that a dry run logged last.
     dry_run_changes: Vec<NameChange>,
@@ -91,9 +93,9 @@ struct ManagedZone {
 struct CycleResult {
     /// The names that were skipped, with the reason.
     skipped: BTreeMap<Name, SkipReason>,
-    /// The skipped names that a takeover would unblock.
+    /// The skipped names that the user could publish by taking over their existing records.
     claimable: BTreeSet<Name>,
-    /// The time at which the next delayed deletion or retry is due.
+    /// The time at which the next delayed deletion or retry is due, or `None` if none is pending.
     next: Option<Instant>,
 }
 
@@ -199,7 +201,8 @@ impl<P: Provider> Publisher<P> {
         self.zones.iter().chain(&self.discovery)
     }
 
-    /// Reconciles the zones that are due, or only probes them when on standby.
+    /// Reconciles the zones that are due. While another cluster member is the leader, only checks
+    /// that they can be listed.
     async fn run_due_cycles(&mut self) {
         self.discover_zones().await;
         let mut zones = std::mem::take(&mut self.zones);
@@ -284,7 +287,7 @@ impl<P: Provider> Publisher<P> {
         self.store_report(zone);
     }
 
-    /// Returns the desired records of this server and of the other members.
+    /// Returns the records that this server and the other cluster members want published.
     fn all_wanted(&self) -> DesiredBySource {
         let mut wanted = self.wanted.borrow().clone();
         wanted.extend(
@@ -338,15 +341,16 @@ impl ManagedZone {
         }
     }
 
-    /// Confirms the deletions that are currently held. Later mass deletions need a new
-    /// confirmation.
+    /// Confirms the deletions that are held back for exceeding the deletion limit. Later mass
+    /// deletions need a new confirmation.
     fn confirm(&mut self) {
         self.confirmed.append(&mut self.held);
     }
 }
 
 /// For each name, keeps only those desired records for `publisher` that have the highest
-/// precedence. Each member can only do this among its own sources.
+/// precedence. Before this merge, each cluster member has applied precedence only among its own
+/// sources.
 fn drop_overridden(wanted: &mut DesiredBySource, publisher: &str) {
     let all = wanted
         .values()

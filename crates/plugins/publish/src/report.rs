@@ -16,8 +16,8 @@ use crate::plan::NameState;
 #[derive(Clone, Debug, Default)]
 pub struct PublishReports {
     by_zone: Arc<Mutex<BTreeMap<ReportKey, Arc<ZoneStatus>>>>,
-    /// Shared by all publishers, because a name outside one publisher's zones is not a problem if
-    /// another publisher manages its zone.
+    /// The reporter of publishing problems. All publishers share it, because a name outside one
+    /// publisher's zones is not a problem if another publisher manages its zone.
     reporter: Arc<ProblemReporter>,
 }
 
@@ -33,8 +33,8 @@ pub struct ZoneStatus {
     pub success: Option<SystemTime>,
     /// The current error and a hint on how to fix it, if the last cycle failed.
     pub failure: Option<(String, &'static str)>,
-    /// The cluster member that publishes, if it is not this one. Only that member reports the
-    /// names.
+    /// The cluster member that publishes the zone, or `None` if no other member does. Only the
+    /// publishing member reports the names.
     pub elsewhere: Option<String>,
     /// The number of RRsets whose ownership records the provider accepted but did not store.
     pub(crate) dropped_ownership_records: usize,
@@ -53,11 +53,11 @@ pub struct NameStatus {
     pub why: String,
     /// The time at which the name entered this state.
     pub since: SystemTime,
-    /// The sources that want the name.
+    /// The record sources, such as containers, that want the name published.
     pub sources: Arc<Vec<String>>,
     /// Advice on how to fix the problem, or `None` if no action is needed.
     pub remedy: Option<Cow<'static, str>>,
-    /// Whether a takeover would replace the records that block the name.
+    /// Whether the user could publish the name by taking over the existing records that block it.
     pub is_claimable: bool,
 }
 
@@ -85,7 +85,7 @@ impl PublishReports {
         self.lock().clone()
     }
 
-    /// Stores a report, replacing the previous one.
+    /// Stores a publisher's status report on one zone, replacing the previous one.
     pub(crate) fn put(&self, key: ReportKey, report: Arc<ZoneStatus>) {
         self.change(|all| drop(all.insert(key, report)));
     }

@@ -34,7 +34,8 @@ use crate::settings::Publish;
 /// zones.
 pub struct Rfc2136Provider {
     config: Publish,
-    /// The connection of the current cycle.
+    /// The connection to the server during the current synchronization cycle, or `None` if none is
+    /// open.
     session: Option<UpdateSession>,
     /// The index of the server to try first.
     first: usize,
@@ -42,14 +43,14 @@ pub struct Rfc2136Provider {
     listed: BTreeMap<Name, CachedTransfer>,
     /// The zones whose transfer was refused, with the time of the last attempt.
     refused_transfers: BTreeMap<Name, Instant>,
-    /// Reports the refused transfers as problems.
+    /// The reporter that raises a problem when a zone transfer is refused.
     reporter: ProblemReporter,
 }
 
 /// A cached zone transfer.
 struct CachedTransfer {
     zone: Arc<PackedZone>,
-    /// The serial in the transfer.
+    /// The SOA serial of the transferred zone, if known.
     serial: Option<u32>,
     /// The time of the transfer.
     at: Instant,
@@ -82,7 +83,8 @@ impl Rfc2136Provider {
         }
     }
 
-    /// Opens the connection of this cycle, and returns the response to a SOA query for a zone.
+    /// Opens the server connection for the current synchronization cycle, and returns the response
+    /// to a SOA query for `zone`.
     async fn connect(&mut self, zone: &Name) -> Result<portolan_proto::Message, PublishError> {
         let count = self.config.servers.len();
         let mut last = None;

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 /// The intervals that determine when a publisher reconciles a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CycleTiming {
-    /// The interval between cycles when nothing changes.
+    /// The interval between synchronizations of a zone when nothing changes.
     pub interval: Duration,
     /// The time for which the desired records must be stable before a cycle starts.
     pub debounce: Duration,
@@ -36,7 +36,8 @@ pub(crate) struct CycleSchedule {
 const MAX_DEBOUNCE_PERIODS: u32 = 10;
 
 impl CycleTiming {
-    /// Returns the longest wait after a failure that follows this many earlier ones.
+    /// Returns the maximum retry delay after a failed cycle, given the number of consecutive
+    /// `failures` before it.
     pub(crate) fn wait(&self, failures: u32) -> Duration {
         let factor = 1_u32.checked_shl(failures).unwrap_or(u32::MAX);
         self.backoff.saturating_mul(factor).min(self.max_backoff)
@@ -76,7 +77,8 @@ impl CycleSchedule {
         self.changed = Some((first, now));
     }
 
-    /// Records the start of a cycle, which covers all changes so far.
+    /// Records the start of a reconciliation cycle, which clears the pending changes to the desired
+    /// records.
     pub(crate) fn begin(&mut self) {
         self.changed = None;
     }

@@ -72,7 +72,7 @@ pub(crate) fn read_ownership_key(path: &Path) -> Result<OwnershipKey, String> {
         .map_err(|_| format!("{file_name}: an AES key must be 32 bytes, raw or in base64"))
 }
 
-/// Reads `NAME [ALGORITHM]`.
+/// Parses the name and optional algorithm of a TSIG key, written as `NAME [ALGORITHM]`.
 pub(crate) fn read_key_identity(
     words: &mut ArgumentCursor<'_>,
 ) -> Result<KeyIdentity, ConfigError> {

@@ -50,14 +50,15 @@ pub struct Publish {
     pub zones: Vec<Name>,
     /// The TSIG key that signs messages. `None` sends them unsigned.
     pub key: Option<PublishKey>,
-    /// Whether to publish names even if no label requests it. Off by default.
+    /// Whether to publish all local names, even those for which no container label requests it. Off
+    /// by default.
     pub all_names: bool,
     /// The settings that determine which changes are planned.
     pub plan: PlanSettings,
     /// The arguments of `target`, if they refer to the host's public address. They determine
     /// `plan.target` at run time.
     pub public_targets: Vec<AddressTarget>,
-    /// The intervals between cycles and retries.
+    /// The intervals between zone synchronizations and between retries.
     pub timing: CycleTiming,
     /// The time for which a name stays published after it is last desired. Defaults to 5 minutes.
     pub linger: Duration,
@@ -150,8 +151,8 @@ impl Default for Publish {
 }
 
 impl Publish {
-    /// Returns the zones to manage. A webhook without configured zones has a single list for all
-    /// names, under the root.
+    /// Returns the zones to manage. For a webhook without configured zones this is the root zone,
+    /// which stands for all names.
     pub(crate) fn managed_zones(&self) -> Vec<Name> {
         match self.provider {
             PublishProvider::Webhook if self.zones.is_empty() => vec![Name::root()],
@@ -159,12 +160,13 @@ impl Publish {
         }
     }
 
-    /// Returns the key under which equivalent publishers on different members elect a leader.
-    /// Members of other releases compare it, so its format must not change. A dry run never
-    /// replaces a publisher that writes.
+    /// Returns the key under which equivalent publishers on different cluster members elect a
+    /// leader. Members running other releases compare it, so its format must not change. A dry run
+    /// never replaces a publisher that writes.
     ///
-    /// Labels select publishers by name. The name also distinguishes what nothing else can:
-    /// accounts, whose tokens are left out of the key, and the servers behind webhooks on loopback.
+    /// The key includes the publisher's name, because container labels select publishers by name.
+    /// The name is also all that distinguishes accounts, whose tokens are left out of the key, and
+    /// the servers behind webhooks on loopback.
     pub(crate) fn job(&self) -> String {
         let servers = self
             .servers

@@ -266,7 +266,7 @@ fn read_property(
     words.end()
 }
 
-/// Parses `interval`, `debounce` or `backoff`.
+/// Parses the `interval`, `debounce` or `backoff` property of a `publish` directive.
 fn read_timing(
     words: &mut ArgumentCursor<'_>,
     timing: &mut CycleTiming,

@@ -56,10 +56,10 @@ pub struct HttpProvider {
     rejected: BTreeMap<Name, Instant>,
 }
 
-/// The state that an HTTP provider keeps for one zone between cycles.
+/// The state that an HTTP provider keeps for one zone between synchronization cycles.
 #[derive(Default)]
 struct ZoneMemory {
-    /// The records of the latest listing.
+    /// The zone's records as the provider last listed them.
     listed: ListedRecords,
     /// The values that we sent for RRsets whose ownership has not been confirmed yet.
     sent: BTreeMap<RrsetKey, BTreeSet<Rdata>>,
@@ -129,7 +129,7 @@ impl HttpProvider {
         Ok(records)
     }
 
-    /// Executes a group of steps that belong together.
+    /// Sends a group of related RRset writes and deletions to the provider's API.
     async fn write(
         &mut self,
         zone: &Name,

@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv6Addr};
 use portolan_proto::{is_global, is_shared};
 use portolan_target::{InterfaceAddress, PublicAddresses, WanSettings};
 
-/// Validates the address that a server observed. Returns the address to use, after IPv6
-/// adjustments, or the reason for rejecting it.
+/// Validates the public address that a lookup server reported for this host. Returns the address to
+/// use (for IPv6, a stable one with any configured host suffix), or the reason for rejecting it.
 pub(crate) fn accept(
     seen: IpAddr,
     settings: &WanSettings,

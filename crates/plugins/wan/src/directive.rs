@@ -13,7 +13,7 @@ use portolan_corefile::values::{read_address, read_number};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_target::{WanProtocol, WanServer, WanSettings};
 
-/// The syntax of the directive.
+/// The syntax of the `wan-address` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("wan-address")
     .shaped(TomlShape::Process)
     .properties(&[
@@ -36,9 +36,10 @@ pub const FORM: DirectiveForm = DirectiveForm::new("wan-address")
 /// the whole process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WanAddress {
-    /// The servers to query and the options for querying them.
+    /// The servers to query for the public address, and the options for querying them.
     pub settings: WanSettings,
-    /// An address that serves `/raw`, in addition to the `health` addresses.
+    /// An extra listen address for the HTTP endpoint `/raw`, which is also served on the addresses
+    /// of the `health` directive.
     pub endpoint: Option<ListenAddress>,
 }
 
@@ -144,7 +145,8 @@ fn read_servers(
     Ok(())
 }
 
-/// Parses a server listed after the property `kind`. Returns `None` if it is invalid.
+/// Parses the address of a lookup server whose protocol `kind` is `stun`, `stun_tcp` or `http`.
+/// Returns `None` if it is invalid.
 fn parse_server(kind: &str, text: &str) -> Option<WanServer> {
     let (protocol, default_port, rest) = match (kind, text.split_once("://")) {
         ("stun", None) => (WanProtocol::Stun, STUN_PORT, text),
@@ -173,7 +175,7 @@ fn parse_server(kind: &str, text: &str) -> Option<WanServer> {
     })
 }
 
-/// Reads `HOST[:PORT]`.
+/// Parses `HOST[:PORT]`. Returns `None` if it is invalid.
 fn host_and_port(text: &str, default_port: u16) -> Option<(String, u16)> {
     if let Ok(both) = text.parse::<SocketAddrV6>() {
         return Some((both.ip().to_string(), both.port()));

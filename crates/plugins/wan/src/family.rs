@@ -12,11 +12,11 @@ pub struct WanFamilyState {
     pub address: Option<IpAddr>,
     /// The time at which the current address was adopted.
     pub since: Option<SystemTime>,
-    /// The time at which the last round ended.
+    /// The time at which the last round of address lookups ended, or `None` before the first.
     pub last_round: Option<SystemTime>,
-    /// Each server's result in the last round.
+    /// Each server's result in the last round of address lookups.
     pub answers: Vec<WanLookupResult>,
-    /// Whether enough servers agreed in the last round.
+    /// Whether enough servers agreed on the public address in the last round of lookups.
     pub has_quorum: bool,
     /// A new address that awaits confirmation, and the earliest time for confirming it.
     pub(crate) candidate: Option<(IpAddr, Instant)>,
@@ -37,7 +37,8 @@ pub struct WanLookupResult {
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(10);
 
 impl WanFamilyState {
-    /// Records the results of a round that started at `began`. Returns whether the address changed.
+    /// Records the results of a round of lookups that started at `began`. Returns whether the
+    /// public address changed.
     pub(crate) fn record_round(
         &mut self,
         answers: Vec<WanLookupResult>,
@@ -61,14 +62,15 @@ impl WanFamilyState {
         is_adopted
     }
 
-    /// Returns the new address that a quorum has reported and that a later round must confirm.
+    /// Returns the new public address that a quorum of servers has reported and that a later round
+    /// of lookups must confirm, if any.
     pub fn pending(&self) -> Option<IpAddr> {
         self.candidate.map(|(address, _)| address)
     }
 
-    /// Returns whether the last round unexpectedly had no quorum. Many hosts have only one family,
-    /// so unreachable servers are not an error if this family never had an address and the `other`
-    /// one has.
+    /// Returns whether too few servers agreed in the last round of lookups, and that is an error.
+    /// Many hosts have only IPv4 or only IPv6, so unreachable servers are not an error if this
+    /// address family never had an address and the `other` one has.
     pub fn lacks_quorum(&self, other: &Self) -> bool {
         let is_seen = |it: &WanLookupResult| {
             it.address
@@ -85,7 +87,8 @@ impl WanFamilyState {
 /// The phrase in error messages for a reported address that was rejected.
 pub(crate) const REFUSED: &str = "is refused";
 
-/// Returns the address that reaches the quorum and has more votes than any other.
+/// Returns the most often reported address if at least `quorum` servers (by default a majority)
+/// reported it. Returns `None` if too few did, or in case of a tie.
 fn agreed(answers: &[WanLookupResult], quorum: Option<usize>) -> Option<IpAddr> {
     let given = || {
         answers

@@ -6,7 +6,8 @@ use crate::family::{REFUSED, WanFamilyState, WanLookupResult};
 
 pub(crate) const NO_PUBLIC_ADDRESS: ProblemKind = ProblemKind::warning("no_public_address");
 
-/// Describes a family without a quorum. `name` is `wan4` or `wan6`.
+/// Builds the problem reported when too few servers agree on the public address of one address
+/// family. `name` is `wan4` or `wan6`.
 pub(crate) fn no_quorum(name: &str, family: &WanFamilyState) -> Problem {
     let version = name.trim_start_matches("wan");
     let results = || family.answers.iter().map(|answer| &answer.address);
@@ -31,7 +32,7 @@ pub(crate) fn no_quorum(name: &str, family: &WanFamilyState) -> Problem {
         .with_remedy(remedy)
 }
 
-/// Lists the result of each server.
+/// Formats each server's address lookup result for a message.
 pub(crate) fn summary(answers: &[WanLookupResult]) -> String {
     let results = answers.iter().map(|answer| match &answer.address {
         Ok(address) => format!("{}: {address}", answer.server),

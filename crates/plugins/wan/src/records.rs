@@ -10,18 +10,23 @@ use crate::metrics::{WanMetrics, timestamp};
 /// The sync state of all local and published records that point to the public address.
 #[derive(Default)]
 pub(crate) struct RecordSyncTracker {
-    /// The records by holder: this server, or a publisher in a zone.
+    /// The records that point to the public address, keyed by who holds them: this server, or one
+    /// zone of a publisher.
     holders: BTreeMap<String, Vec<PublicRecord>>,
-    /// For each name and type, the time since which the record is out of sync at some holder.
+    /// For each name and type, the time since which the record has been out of sync on this server
+    /// or at a publisher; `None` if it is in sync.
     stale_since: BTreeMap<(String, &'static str), Option<Instant>>,
-    /// The names that are configured to follow the address. Others may have it by chance.
+    /// The names that are configured to follow the public address. Other names may point to it by
+    /// chance.
     pub(crate) preferred: Vec<String>,
 }
 
-/// The holder key for the records that this server answers with.
+/// The key in `holders` for the records that this server itself answers with, as opposed to
+/// published ones.
 const LOCAL: &str = "";
 
-/// Maximum number of tracked records per holder, because each has its own metric series.
+/// Maximum number of records tracked for this server or for one zone of a publisher, because each
+/// record has its own metric series.
 const MAX_RECORDS: usize = 100;
 
 /// The states that are counted as failures, with their `error_type` label.
@@ -31,7 +36,8 @@ const FAILURES: [(RecordSyncState, &str); 2] = [
 ];
 
 impl RecordSyncTracker {
-    /// Replaces all records of a holder, and counts their updates and failures.
+    /// Replaces all tracked records of `holder` (this server or one zone of a publisher), and
+    /// counts their updates and failures in the metrics.
     pub(crate) fn replace(
         &mut self,
         holder: &str,
@@ -139,14 +145,15 @@ impl RecordSyncTracker {
         ))
     }
 
-    /// Iterates over the out-of-sync times of a name's A and AAAA records; `None` means in sync.
+    /// Iterates over the times since which a name's A and AAAA records have been out of sync;
+    /// `None` means in sync.
     fn stale_times(&self, name: &str) -> impl Iterator<Item = Option<Instant>> {
         ["A", "AAAA"]
             .into_iter()
             .filter_map(move |rtype| self.stale_since.get(&(name.to_owned(), rtype)).copied())
     }
 
-    /// Removes the series of a record that is gone.
+    /// Removes the metric series of a record that no longer exists.
     fn forget(&self, name: &str, rtype: &str, metrics: &WanMetrics) {
         drop(metrics.updates.remove_label_values(&[name, rtype]));
         for (_, error) in FAILURES {

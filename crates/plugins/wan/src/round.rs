@@ -115,7 +115,8 @@ fn address_in(body: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// Returns the best address of an interface, or `None` if it has none of the family.
+/// Returns a stable address of the interface `name`, preferring a global one, or `None` if it has
+/// none of the requested address family.
 fn interface_address(
     name: &str,
     host: &[InterfaceAddress],

@@ -84,8 +84,8 @@ impl BindingRequest {
     }
 }
 
-/// Finds and decodes XOR-MAPPED-ADDRESS (§14.2). The plain MAPPED-ADDRESS is ignored, because
-/// routers rewrite it.
+/// Finds and decodes the XOR-MAPPED-ADDRESS attribute (RFC 8489 §14.2). The plain MAPPED-ADDRESS is
+/// ignored, because routers rewrite it.
 fn mapped(mut attributes: &[u8], mask: &[u8]) -> Option<IpAddr> {
     loop {
         let ([t0, t1, l0, l1], rest) = attributes.split_first_chunk::<4>()?;

@@ -28,7 +28,7 @@ struct WanMonitorInner {
     state: Mutex<WanDiscoveryState>,
     /// Publishes the current addresses to subscribers.
     public: watch::Sender<PublicAddresses>,
-    /// Reads the addresses of this host.
+    /// The function that lists the addresses of this host's network interfaces.
     host: fn() -> Vec<InterfaceAddress>,
     registry: Registry,
     /// The metrics, registered when discovery is first configured.
@@ -38,20 +38,23 @@ struct WanMonitorInner {
 /// The mutable state of public address discovery.
 #[derive(Default)]
 struct WanDiscoveryState {
-    /// The settings of the running task, and a guard that cancels it when dropped.
+    /// The settings of the running discovery task and a guard that cancels it when dropped, or
+    /// `None` if discovery is off.
     task: Option<(WanSettings, DropGuard)>,
-    /// IPv4 and IPv6.
+    /// The discovery state of the public IPv4 and IPv6 address, in that order.
     families: [WanFamilyState; 2],
     /// The records that point to the public addresses.
     records: RecordSyncTracker,
-    /// Reports the families without a quorum.
+    /// The reporter that raises a problem when too few servers agree on the public IPv4 or IPv6
+    /// address.
     reporter: ProblemReporter,
 }
 
 /// The names of the address families in logs and metrics.
 const FAMILY_NAMES: [&str; 2] = ["wan4", "wan6"];
 
-/// The first retry delay after a round without a quorum. It doubles up to the interval.
+/// The first retry delay after a round of lookups in which too few servers agreed. It doubles up to
+/// the regular lookup interval.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl WanMonitor {
@@ -106,8 +109,8 @@ impl WanMonitor {
         self.lock().families.clone()
     }
 
-    /// Replaces the records with the public address that `holder` (this server or a publisher)
-    /// reports.
+    /// Replaces the tracked records of `holder` (this server or a publisher) that point to the
+    /// public address.
     pub fn update_records(&self, holder: &str, records: &[PublicRecord]) {
         if let Some(metrics) = self.0.metrics.get() {
             let mut state = self.lock();
@@ -122,12 +125,13 @@ impl WanMonitor {
         self.lock().records.preferred = names;
     }
 
-    /// Returns the primary record that points to `wan4`, and whether it is in sync everywhere.
+    /// Returns the primary A record that points to the public IPv4 address, and whether it is in
+    /// sync on this server and at all publishers. Returns `None` if there is no such record.
     pub fn first_record(&self) -> Option<(PublicRecord, bool)> {
         self.lock().records.first()
     }
 
-    /// Runs lookup rounds until the task is cancelled.
+    /// Looks up the public addresses periodically until the task is cancelled.
     async fn run(self, settings: WanSettings) {
         // Start early enough that a round ends within the interval even if a server times out.
         let usual = settings
@@ -155,7 +159,8 @@ impl WanMonitor {
         }
     }
 
-    /// Records the results of a round, unless the settings have changed since it began.
+    /// Records the results of a round of address lookups, unless the settings have changed since it
+    /// began.
     #[expect(clippy::disallowed_methods, reason = "people want to know when")]
     fn record_round(
         &self,
@@ -246,7 +251,8 @@ impl WanMonitor {
 }
 
 impl WanDiscoveryState {
-    /// Raises or clears the problem of each family.
+    /// Raises or clears, for IPv4 and IPv6, the problem that too few servers agree on the public
+    /// address.
     fn report(&self) {
         let families = self.families.iter().zip(FAMILY_NAMES);
         for ((known, family), lacks_quorum) in families.zip(missing_quorums(&self.families)) {
@@ -269,7 +275,8 @@ impl WanDiscoveryState {
     }
 }
 
-/// Returns, for each family, whether it unexpectedly lacks a quorum.
+/// Returns, for IPv4 and IPv6, whether too few servers agreed on the public address although one
+/// was expected.
 fn missing_quorums([v4, v6]: &[WanFamilyState; 2]) -> [bool; 2] {
     [v4.lacks_quorum(v6), v6.lacks_quorum(v4)]
 }

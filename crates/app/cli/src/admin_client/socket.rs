@@ -13,12 +13,13 @@ const PROC_NET_UNIX: &str = "/proc/net/unix";
 /// The flags of a listening socket in `/proc/net/unix`.
 const LISTENING_FLAGS: &str = "00010000";
 
-/// Returns the socket name of the only running server, or if there are several, of the one on
-/// `port`, which is called only then. Returns `None` if no server is found.
+/// Returns the admin socket name of the only running server or, if there are several, of the one on
+/// the DNS port that the closure `port` returns. The closure is called only in that case. Returns
+/// `None` if no server is found.
 ///
 /// # Errors
 ///
-/// If there are several servers and none of them is on `port`.
+/// Fails if there are several servers and none of them is on that port.
 pub(super) fn find(port: impl FnOnce() -> Option<u16>) -> anyhow::Result<Option<String>> {
     // If the list is unreadable, a server may still exist, and the caller tries TCP.
     let list = fs::read_to_string(PROC_NET_UNIX).unwrap_or_default();

@@ -63,8 +63,8 @@ impl<'a> DirectiveGroup<'a> {
         groups
     }
 
-    /// Returns the first TOML encoding of the directive that has the same meaning, or an error if
-    /// none does.
+    /// Returns the first candidate TOML encoding that parses back to the same settings as the
+    /// Corefile directive, or an error if none does.
     pub(super) fn entry(&self) -> Result<TomlEntry, ConfigError> {
         let meant = self.evaluate(self.replaced.iter().copied().cloned().collect());
         let form = self

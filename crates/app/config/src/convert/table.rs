@@ -52,7 +52,8 @@ struct TomlTableBuilder<'a> {
     table: TomlTable,
 }
 
-/// Converts a directive to a table. Returns `None` if its words do not fit the form.
+/// Converts a Corefile directive to a TOML table. Returns `None` if its words do not match the
+/// directive's syntax description.
 pub(super) fn from_directive(
     form: &'static DirectiveForm,
     written: &RawDirective,
@@ -144,7 +145,8 @@ impl TomlTableBuilder<'_> {
         }
     }
 
-    /// Adds a line that has no key of its own, and returns the remaining words.
+    /// Adds a property line for which the directive defines no TOML key, and returns the words that
+    /// were not consumed.
     fn other<'w>(
         &mut self,
         found: Option<&PropertyForm>,
@@ -220,7 +222,8 @@ impl TomlTableBuilder<'_> {
         Some(rest)
     }
 
-    /// Assigns words to the named and positional `parts`, and returns them as a table.
+    /// Matches `words` to the named and positional arguments described by `parts`, and returns them
+    /// as a TOML table.
     fn parts(&self, parts: &[ArgumentForm], words: &[Token]) -> Option<TomlTable> {
         let named = |word: &Token| {
             let mut parts = parts.iter();
@@ -267,7 +270,8 @@ impl TomlTableBuilder<'_> {
         Some(table)
     }
 
-    /// Returns whether `word` fills `part`, which may be optional. `before` is the preceding word.
+    /// Returns whether `word` is the value of the possibly optional argument `part`. `before` is
+    /// the preceding word.
     fn accepts(&self, part: &ArgumentForm, word: &Token, before: &str) -> bool {
         match (self.form.name(), part.key) {
             // The TTL is a number or a duration, not a zone.

@@ -35,7 +35,8 @@ pub struct ConsoleSettings {
     pub endpoint: ConsoleEndpoint,
     /// The clients that may access the console. `None` allows this host and private networks.
     pub allow_from: Option<AllowFrom>,
-    /// Additional host names under which the console may be accessed, besides the local names.
+    /// The host names under which the console may be accessed, in addition to the names that this
+    /// server has records for.
     pub hosts: Vec<Name>,
     /// The token that grants access from any address.
     pub token: Option<ConsoleToken>,

@@ -50,12 +50,12 @@ pub struct ConsolidateRule {
 /// A log level, as written in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ReportLevel {
-    /// Something is broken.
+    /// The level for failures: something is broken.
     #[default]
     Error,
-    /// Something deserves an alert.
+    /// The level for conditions that deserve an alert.
     Warning,
-    /// Informational.
+    /// The level for informational messages about normal operation.
     Info,
     /// Useful only for troubleshooting.
     Debug,

@@ -16,17 +16,17 @@ pub(crate) const FORM: DirectiveForm = DirectiveForm::new("ready [ADDRESS]")
 pub struct Ready {
     /// The listen address. Defaults to `:8181`.
     pub address: ListenAddress,
-    /// Whether a stage is checked again after it has been ready once.
+    /// Whether the endpoint keeps checking a directive's readiness after it has been ready once.
     pub monitor: ReadyMonitor,
 }
 
-/// The period during which the `ready` endpoint checks the stages.
+/// The policy for how long the `ready` endpoint keeps checking the readiness of directives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum ReadyMonitor {
-    /// Until every stage has been ready once. The default.
+    /// Checks only until every directive has been ready once. The default.
     #[default]
     UntilReady,
-    /// For as long as the server runs.
+    /// Checks on every request for as long as the server runs.
     Continuously,
 }
 

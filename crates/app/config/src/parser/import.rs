@@ -89,7 +89,8 @@ impl CorefileParser<'_> {
         )
     }
 
-    /// Charges reused tokens to the size budget. The lexer has already counted their first use.
+    /// Counts the tokens of a repeated import toward the configuration's size limit. The lexer has
+    /// already counted their first use.
     fn count(&mut self, tokens: &[Token], target: &Token) {
         let bytes = tokens.iter().map(|token| token.text.len()).sum();
         self.sink.count_words(tokens.len(), bytes, &target.position);

@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use portolan_corefile::token::Token;
 
-/// A stack of token sources, with the innermost import on top.
+/// The parser's input: a stack of token lists, one for each open file or snippet, with the
+/// innermost import on top.
 #[derive(Debug)]
 pub(super) struct TokenStream {
     frames: Vec<TokenCursor>,
-    /// Whether a source boundary was crossed since the last token.
+    /// Whether an imported file or snippet has begun or ended since the last token was consumed.
     crossed: bool,
     /// The last token consumed.
     last: Option<Token>,
@@ -85,7 +86,7 @@ impl TokenStream {
         self.frames.clear();
     }
 
-    /// Pops the sources that are exhausted.
+    /// Pops the files and snippets whose tokens have all been consumed.
     fn pop_exhausted(&mut self) {
         while self
             .frames

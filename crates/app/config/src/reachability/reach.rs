@@ -20,7 +20,8 @@ use portolan_proto::{Class, Name};
 use super::{StageInfo, has_traefik, reached};
 use crate::directive::{DirectiveOccurrence, ServerBlock};
 
-/// The number of zones and directives above which a block is too large for sampling.
+/// The number of zones and directives above which a server block is too large to check reachability
+/// with sample query names.
 const MAX_SAMPLED: usize = 500;
 
 /// A model of how far queries get through the stages of a server block.
@@ -28,10 +29,11 @@ pub(super) struct ReachabilityModel<'a> {
     block: &'a ServerBlock,
     /// The stages that answer from local data, in order.
     pub(super) locals: Vec<LocalStage<'a>>,
-    /// The names to try. Queries for each of them can arrive at the block's first stage.
+    /// The sample query names used to test which directives are reachable. Queries for each of them
+    /// can arrive at the server block.
     samples: BTreeSet<Name>,
-    /// Set only for a large block: for each zone, the index of the first `forward` that never
-    /// passes a query on.
+    /// For each zone, the index of the first `forward` that never passes a query on. `None` unless
+    /// the server block is too large to check with sample names.
     large: Option<BTreeMap<&'a Name, usize>>,
 }
 
@@ -43,7 +45,7 @@ pub(super) struct LocalStage<'a> {
     zones: &'a [Name],
     /// The zones in which unknown names fall through.
     fallthrough: Option<&'a Fallthrough>,
-    /// The queries that continue even without `fallthrough`.
+    /// The kinds of query that pass on to the next directive even without `fallthrough`.
     passes: ImplicitFallthrough,
 }
 
@@ -60,7 +62,8 @@ enum ImplicitFallthrough {
 }
 
 impl<'a> ReachabilityModel<'a> {
-    /// Collects the local stages and the samples of a block. `everywhere` is the root zone.
+    /// Builds the model of a server block from its directives that answer from local data and from
+    /// sample query names. `everywhere` holds just the root zone.
     pub(super) fn new(block: &'a ServerBlock, everywhere: &'a [Name]) -> Self {
         let locals = local_stages(block, everywhere);
         let size = block.mentioned_zones().count() + block.basic.rewrite.len() + locals.len();
@@ -119,8 +122,8 @@ impl<'a> ReachabilityModel<'a> {
         self.check_arrival(stage, &|name| local.covers(name))
     }
 
-    /// Determines whether queries can reach a stage that runs after the local ones and handles the
-    /// names selected by `handles`.
+    /// Determines whether queries can reach a directive that runs after those with local data and
+    /// handles the names selected by `handles`.
     pub(super) fn check_stage(
         &self,
         name: &'static str,
@@ -250,8 +253,8 @@ impl<'a> ReachabilityModel<'a> {
         }
     }
 
-    /// Marks a stage as never reached if none of its names is routed to the block and gets past
-    /// the templates.
+    /// Marks `stage` as unreachable if every name that it handles is routed to another server block
+    /// or answered by a `template` directive first.
     fn check_arrival(&self, stage: StageInfo, handles: &dyn Fn(&Name) -> bool) -> StageInfo {
         let name = stage.name;
         let taken = || self.samples.iter().filter(|name| handles(name));
@@ -280,7 +283,8 @@ impl<'a> ReachabilityModel<'a> {
         never_reached(stage, cause, remedy)
     }
 
-    /// Returns the template that ends every query for a name, if there is one.
+    /// Returns the `template` directive that answers every query for `name`, so that none reaches
+    /// later directives, if there is one.
     fn final_template(&self, name: &Name) -> Option<&'a Located<Template>> {
         let templates = &self.block.basic.template;
         // The target of an alias is looked up in the later stages.
@@ -296,7 +300,8 @@ impl<'a> ReachabilityModel<'a> {
         })
     }
 
-    /// Returns the local stages that stop a name if it is unknown.
+    /// Returns the directives with local data that end a query for `name`, instead of falling
+    /// through, if they have no record for it.
     fn blockers(&self, name: &Name) -> impl Iterator<Item = &LocalStage<'a>> {
         // Of nested zones only the closest answers.
         let zones = self.locals.iter().filter(|local| local.is_zone());
@@ -443,7 +448,8 @@ fn local_stages<'a>(block: &'a ServerBlock, everywhere: &'a [Name]) -> Vec<Local
     locals
 }
 
-/// Returns a zone that contains every name that a rule can put in place of the query name.
+/// Returns a zone that contains every name that a `rewrite` rule can put in place of the query
+/// name.
 fn rewrite_target(action: &RewriteAction) -> Option<Name> {
     let RewriteAction::Name(NameRewrite { from, to, .. }) = action else {
         return None;

@@ -10,7 +10,8 @@ use portolan_server::bind::BindTarget;
 
 use crate::directive::ServerBlock;
 
-/// Records in each block which of the zones that it mentions go to another block.
+/// Stores in each server block the zones that it mentions but whose queries are routed to another
+/// block.
 pub(crate) fn find_shadowed(blocks: &mut [Located<ServerBlock>]) {
     let routes = BlockRoutingTable::new(blocks);
     let shadowed = |(index, block): (usize, &Located<ServerBlock>)| {
@@ -62,8 +63,9 @@ impl<'a> BlockRoutingTable<'a> {
         Self(routes)
     }
 
-    /// Returns the position of a block that gets the queries for `name`, if `block` has a zone for
-    /// the name but loses it on each of its listeners.
+    /// Returns the file position of the server block that receives the queries for `name` instead
+    /// of `block`, if `block` has a zone for the name but another block takes precedence on each of
+    /// its listeners.
     fn winner(
         &self,
         index: usize,

@@ -215,8 +215,9 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// Returns the tokens for arguments that have their own keys. An absent argument that precedes
-    /// a present one is replaced by its fallback.
+    /// Returns the Corefile tokens for the arguments `parts`, each read from its own key of the
+    /// TOML table. An absent argument that precedes a present one is replaced by its fallback
+    /// value.
     fn parts(&mut self, parts: &[ArgumentForm], table: &DeTable<'_>, offset: usize) -> Vec<Token> {
         let given = parts
             .iter()
@@ -252,7 +253,7 @@ impl DirectiveBuilder<'_, '_, '_> {
         words
     }
 
-    /// Returns the tokens for an argument whose key is present.
+    /// Converts the TOML value `node` into the Corefile tokens for the argument `part`.
     fn part(&mut self, part: &ArgumentForm, node: &TomlNode<'_>) -> Vec<Token> {
         let offset = node.span().start;
         let own = part.key.replace('-', "_");
@@ -272,7 +273,8 @@ impl DirectiveBuilder<'_, '_, '_> {
         }
     }
 
-    /// Warns that the argument after an absent one will be used in its place.
+    /// Warns that an argument is missing from a TOML table, so that the next argument will be read
+    /// in its place.
     fn warn_missing_argument(
         &mut self,
         part: &ArgumentForm,

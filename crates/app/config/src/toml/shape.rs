@@ -89,7 +89,8 @@ pub(super) fn keys() -> Vec<String> {
     keys
 }
 
-/// Returns the key of a directive that a bare list was probably meant for.
+/// Returns the TOML key that the user probably meant when assigning a list directly to the
+/// directive.
 fn likely_list_key(form: &DirectiveForm) -> Option<&'static str> {
     let lines = form.properties.iter();
     let lines = lines.filter(|property| matches!(property.value, TomlValueKind::Lines));

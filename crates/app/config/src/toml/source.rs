@@ -62,7 +62,8 @@ impl<'a> TomlSource<'a> {
         self.sink.error(ConfigError::parsing(&position, message));
     }
 
-    /// Charges bytes added to a token to the size budget. Returns whether parsing may continue.
+    /// Counts `bytes` added to a token toward the configuration's size limit. Returns whether
+    /// parsing may continue.
     pub(super) fn count_bytes(&mut self, bytes: usize, word: &Token) -> bool {
         self.sink.count_words(0, bytes, &word.position)
     }
@@ -151,7 +152,8 @@ impl<'a> TomlSource<'a> {
             .unwrap_or(empty)
     }
 
-    /// Splits a string into tokens that all have its position.
+    /// Splits a string token into words, each of which keeps the file position of the original
+    /// token.
     pub(super) fn split(&self, token: &Token) -> Vec<Token> {
         let words = split_words(&token.text).into_iter();
         let split = words.map(|(text, literal)| Token {

@@ -11,8 +11,8 @@ use portolan_text::{NamePattern, PatternSegment};
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::{ClusterOptions, DockerCluster};
 
-/// Reports clusters that would bind the same port. Identical directives share one cluster and do
-/// not conflict.
+/// Reports `docker-cluster` directives whose clusters would bind the same port. Identical
+/// directives share one cluster and do not conflict.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mut members: Vec<&Located<DockerCluster>> = Vec::new();
     let directives = blocks
@@ -38,8 +38,8 @@ pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnos
     }
 }
 
-/// Warns about name patterns that lie outside the zones of every block that uses them, so that no
-/// query can reach those names.
+/// Warns about container name patterns that lie outside the zones of every server block that uses
+/// them, so that no query can reach those names.
 pub(crate) fn warn_of_foreign_names(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let with_docker = || {
         blocks

@@ -19,7 +19,8 @@ pub(crate) struct ProcessSettings {
     pub(crate) shutdown_timeout: Option<Duration>,
 }
 
-/// Reads the variables, if the server publishes.
+/// Reads the log level and shutdown timeout from the environment variables of external-dns-docker,
+/// if the configuration publishes names to other DNS servers.
 ///
 /// An invalid value only gives a warning, because external-dns-docker starts with one too.
 pub(crate) fn process_settings(

@@ -9,7 +9,8 @@ use portolan_corefile::position::Located;
 use crate::directive::ServerBlock;
 use crate::overlap::bind_targets;
 
-/// Warns about each directive that differs from the one that its listener uses.
+/// Warns about each listener-wide directive that is ignored because another server block on the
+/// same listener sets it differently.
 pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     compare("proxyproto", None, |it| &it.proxyproto, blocks, sink);
     compare("timeouts", None, |it| &it.timeouts, blocks, sink);
@@ -18,7 +19,8 @@ pub(crate) fn check(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     compare("quic", Some(Scheme::Quic), |it| &it.quic, blocks, sink);
 }
 
-/// Checks one directive, which applies to the listeners of `scheme` or to all.
+/// Compares one directive across the server blocks that share a listener, and warns if it differs.
+/// `scheme` limits the check to listeners of that transport.
 fn compare<T: PartialEq>(
     name: &'static str,
     scheme: Option<Scheme>,

@@ -6,7 +6,7 @@ use portolan_target::MAX_HOST_ADDRESSES;
 
 use crate::directive::ServerBlock;
 
-/// Checks that all pools together are not too large.
+/// Checks that the `pool` directives of all server blocks together stay within the size limit.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mut count = 0;
     for pool in blocks.iter().flat_map(|block| &block.pool) {

@@ -9,8 +9,8 @@ use portolan_publish::setup::from_environment;
 use crate::directive::ServerBlock;
 use crate::directive::docker_cluster::DockerEndpoint;
 
-/// Adds the publishers configured by environment variables, unless the configuration already has
-/// one.
+/// Adds the `publish` directives that environment variables configure, unless the configuration
+/// already has one.
 pub(crate) fn add_from_environment(
     blocks: &mut [Located<ServerBlock>],
     env: Env<'_>,
@@ -36,7 +36,8 @@ pub(crate) fn add_from_environment(
     }
 }
 
-/// Checks that no two publishers undo each other's changes, and that each has something to publish.
+/// Checks that no two `publish` directives undo each other's changes, and that each has something
+/// to publish.
 pub(crate) fn check_together(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let all = || blocks.iter().flat_map(|block| &block.publish);
     for (index, publish) in all().enumerate() {

@@ -5,11 +5,11 @@ use portolan_corefile::position::Located;
 
 use crate::directive::ServerBlock;
 
-/// The record table has layers for 32,768 sources, and those of two configurations run side by
-/// side during a reload.
+/// The maximum number of record sources in one configuration. The record table has room for 32,768
+/// sources, and those of two configurations run side by side during a reload.
 const MAX_SOURCES: usize = 10_000;
 
-/// Reports the server block at which the configuration exceeds the limit.
+/// Reports an error at the server block where the number of record sources exceeds `MAX_SOURCES`.
 pub(crate) fn check_count(blocks: &[Located<ServerBlock>], sink: &mut Diagnostics) {
     let mut count = 0;
     for block in blocks {

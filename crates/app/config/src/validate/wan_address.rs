@@ -4,7 +4,8 @@ use portolan_corefile::diagnostic::Diagnostics;
 
 use crate::directive::ServerBlock;
 
-/// Warns if a block uses the public address. Called only if no `wan-address` is configured.
+/// Warns if a server block refers to this host's public IP address. Called only if no `wan-address`
+/// is configured to discover it.
 pub(crate) fn warn_if_public_address_used(block: &ServerBlock, sink: &mut Diagnostics) {
     let pools = block
         .pool

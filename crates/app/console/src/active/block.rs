@@ -22,13 +22,15 @@ pub struct ActiveBlock {
     pub(super) instances: Vec<Arc<RuntimeBlock>>,
     /// The `rewrite` rules that change the query name.
     rewrites: Option<NameRewrites>,
-    /// The names in the block's configuration at or below which queries may take a different path.
+    /// The domain names in the server block's configuration, such as its zones, at or below which
+    /// queries may be handled differently.
     boundaries: BTreeSet<Name>,
-    /// The problems for the parts of the block that no query reaches.
+    /// The problem reports about the directives and zones of the server block that no query can
+    /// reach.
     pub(super) problems: Vec<Problem>,
     /// The block's first zone.
     pub zone: Name,
-    /// The zones of all keys of the block.
+    /// The zones that the server block is declared for, from all keys in its header.
     key_zones: Vec<Name>,
     /// Whether the block publishes names to other servers.
     pub(crate) publishes: bool,
@@ -38,7 +40,7 @@ pub struct ActiveBlock {
     pub(crate) written: String,
     /// The directives that queries pass through, in order, each with its file and line.
     pub(crate) stages: Vec<(&'static str, String)>,
-    /// The local layers, in lookup order.
+    /// The record table layers that the server block answers from, in lookup order.
     pub layers: Vec<LocalLayer>,
     pub(crate) zones: ActiveZones,
     /// The directive, apex and location of each zone that the configuration names.
@@ -47,13 +49,15 @@ pub struct ActiveBlock {
     pool_locations: Vec<(Name, String)>,
     /// The upstreams and the cache, or `None` if the block does not forward.
     pub resolver: Option<Resolver>,
-    /// The zones and query types for which `tsig` requires a signature.
+    /// The zones and query types for which `tsig` requires a signature, or `None` without that
+    /// directive.
     signed: Option<(Vec<Name>, TsigRequirement<Rtype>)>,
     /// A configured address of the host, if the block has one.
     pub(super) address: Option<String>,
 }
 
-/// A label in wire form that no source is expected to use.
+/// A DNS label in wire form that no real name is expected to contain, used to build sample query
+/// names.
 const UNUSED_LABEL: &[u8] = b"\x0f_portolan-probe";
 
 impl ActiveBlock {
@@ -120,7 +124,8 @@ impl ActiveBlock {
         }
     }
 
-    /// Returns the running block of one listener. Those of the others have the same stages.
+    /// Returns the server block's running instance on one listener, or `None` if it has none. The
+    /// instances on other listeners run the same directives.
     pub(crate) fn running(&self) -> Option<&RuntimeBlock> {
         self.instances.first().map(|block| &**block)
     }
@@ -135,8 +140,8 @@ impl ActiveBlock {
         self.instances.iter().any(|it| it.is_routed(qname, qtype))
     }
 
-    /// Returns whether some query makes the stages of the block look up a name. If the rules of
-    /// `rewrite` cannot be reversed, that is assumed.
+    /// Returns whether any query, after `rewrite` rules are applied, makes the server block look up
+    /// `name`. Returns `true` if the rules cannot be reversed to find out.
     pub(crate) fn is_looked_up(&self, name: &Name, qtype: Rtype) -> bool {
         let routed = |qname: &Name| self.instances.iter().find(|it| it.is_routed(qname, qtype));
         let Some(rewrites) = &self.rewrites else {
@@ -148,8 +153,8 @@ impl ActiveBlock {
         leads_here(name) || sources.is_none_or(|sources| sources.iter().any(leads_here))
     }
 
-    /// Returns query names that together take every path on which an owner name can match: the
-    /// name itself, and for a wildcard some of the names that it covers.
+    /// Returns sample query names that cover every way in which the server block can match `owner`:
+    /// the name itself, and for a wildcard some of the names that it covers.
     pub(crate) fn samples(&self, owner: &Name) -> Vec<Name> {
         let mut samples = vec![owner.clone()];
         let Some(parent) = owner.parent().filter(|_| owner.is_wildcard()) else {
@@ -174,7 +179,7 @@ impl ActiveBlock {
         })
     }
 
-    /// Returns whether `layer` belongs to this block.
+    /// Returns whether the record table layer `layer` belongs to this server block.
     pub(crate) fn has_layer(&self, layer: LayerId) -> bool {
         self.layers.iter().any(|it| it.layer == layer)
     }
@@ -194,7 +199,8 @@ impl ActiveBlock {
         }
     }
 
-    /// Returns the location of a pool, given its first name without the trailing dot.
+    /// Returns the file and line of a `pool` directive, given its first domain name without the
+    /// trailing dot.
     pub(crate) fn pool_location(&self, pool: &str) -> Option<String> {
         let mut locations = self.pool_locations.iter();
         let found = locations.find(|(name, _)| name.to_string().trim_end_matches('.') == pool);

@@ -13,14 +13,16 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// A description of a running source of names.
+/// A description of a running source of DNS records, such as a `hosts` or `docker-cluster`
+/// directive.
 #[derive(Clone)]
 pub struct SourceInfo {
     /// The name of the source's directive.
     pub plugin: &'static str,
-    /// The source's layer. [`derived`] returns the layer of its derived names.
+    /// The record table layer that holds the source's records. [`derived`] returns the layer for
+    /// the names that it generates from patterns.
     pub layer: LayerId,
-    /// Access to details about the source's names.
+    /// The handle for looking up which container, file line or object provides a name.
     pub inspector: SourceInspector,
 }
 
@@ -37,7 +39,7 @@ pub enum SourceInspector {
     Hosts(Arc<files::Hosts>),
     /// The objects of a `k8s_gateway` directive.
     Kubernetes(Arc<KubernetesHandle>),
-    /// The pools of a block.
+    /// The `pool` directives of a server block, whose answers follow health checks.
     Pools(Arc<PoolGroup>),
     /// The files of a `traefik-externals` directive, and the task that watches them.
     Traefik(Arc<files::traefik::TraefikExternals>, files::FileTaskHandle),
@@ -57,7 +59,8 @@ pub struct EngineHandle {
 }
 
 impl SourceInfo {
-    /// Returns whether `layer` is the source's own layer or its derived one.
+    /// Returns whether the record table layer `layer` holds this source's own records or the names
+    /// that it generates from patterns.
     pub(crate) fn owns_layer(&self, layer: LayerId) -> bool {
         layer == self.layer || layer == derived(self.layer)
     }
@@ -83,7 +86,8 @@ impl SourceInspector {
         }
     }
 
-    /// Returns the pools, if this is a pool source.
+    /// Returns the health-checked address pools, or `None` unless this source stands for `pool`
+    /// directives.
     pub fn pools(&self) -> Option<&Arc<PoolGroup>> {
         match self {
             Self::Pools(group) => Some(group),
@@ -114,7 +118,8 @@ impl EngineHandle {
     }
 }
 
-/// Returns the layer for the derived names of the source in `layer`.
+/// Returns the record table layer for the names that the source in `layer` generates from name
+/// patterns.
 pub fn derived(layer: LayerId) -> LayerId {
     LayerId(layer.0 | 1)
 }

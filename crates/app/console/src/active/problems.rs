@@ -6,7 +6,8 @@ use portolan_problems::{Problem, ProblemKind, ProblemReporter};
 const UNREACHABLE_BLOCK: ProblemKind = ProblemKind::warning("unreachable_block");
 const UNREACHABLE_DIRECTIVE: ProblemKind = ProblemKind::warning("unreachable_directive");
 
-/// Returns the problems of a block with these stages.
+/// Returns a problem report for each part of a server block that no query can reach, given the
+/// reachability of its directives in `stages`.
 pub(super) fn for_block(block: &ServerBlock, stages: &[StageInfo]) -> Vec<Problem> {
     let shadowed = block.shadowed_zones().map(|(zone, key, other)| {
         let title = format!("The server block at {key} gets no queries for \"{zone}\".");
@@ -25,8 +26,9 @@ pub(super) fn for_block(block: &ServerBlock, stages: &[StageInfo]) -> Vec<Proble
     problems
 }
 
-/// Makes `problems` the current ones. They are not logged, because loading the configuration has
-/// already logged a warning with the line of each.
+/// Replaces the reported problems about unreachable parts of the configuration with `problems`.
+/// They are not logged, because loading the configuration has already logged a warning with the
+/// line of each.
 pub(super) fn replace<'p>(
     reporter: &ProblemReporter,
     problems: &(impl Iterator<Item = &'p Problem> + Clone),

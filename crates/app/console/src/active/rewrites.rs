@@ -4,7 +4,7 @@ use portolan_basic::rewrite::{NameMatch, NameRewrite, RewriteAction};
 use portolan_config::ServerBlock;
 use portolan_proto::Name;
 
-/// The rules of a block that change the query name.
+/// The `rewrite` rules of a server block that change the query name.
 pub(super) struct NameRewrites {
     rules: Vec<NameRewrite>,
     /// Whether each rewritten name is the result of one rule that can be reversed.
@@ -51,7 +51,8 @@ impl NameRewrites {
         self.is_reversible.then(|| sources.collect())
     }
 
-    /// Returns the replacements that are names.
+    /// Iterates over the domain names that the `rewrite` rules substitute for the query name,
+    /// skipping replacements that are not valid names.
     pub(super) fn targets(&self) -> impl Iterator<Item = Name> {
         let rules = self.rules.iter();
         rules.filter_map(|rule| rule.to.trim_start_matches('.').parse().ok())

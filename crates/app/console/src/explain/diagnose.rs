@@ -16,9 +16,9 @@ use crate::text::{capitalize, join_abridged, join_list};
 pub(crate) struct Diagnosis {
     /// The stable identifier of the cause, such as `stopped`.
     pub(crate) cause: &'static str,
-    /// The first sentence.
+    /// The one-sentence headline of the diagnosis.
     pub(crate) title: String,
-    /// The sentences that follow.
+    /// The detailed explanation that is shown after the headline in `title`.
     pub(crate) text: String,
     /// The suggested fix, if any.
     pub(crate) remedy: Option<String>,
@@ -58,7 +58,8 @@ impl Diagnosis {
 }
 
 impl QueryFacts {
-    /// Diagnoses a query that is decided before its name is looked up.
+    /// Diagnoses a query whose outcome is settled before any records are looked up. Returns `None`
+    /// for other queries.
     fn diagnose_before_lookup(&self) -> Option<Diagnosis> {
         let name = &self.name;
         if self.block.is_none() {
@@ -170,8 +171,9 @@ impl QueryFacts {
         }
     }
 
-    /// Diagnoses a name that a source almost provides, recently provided or might provide, or that
-    /// looks misspelled.
+    /// Diagnoses a missing name that a container or file mentions without providing it, that was
+    /// recently removed, that an unreachable source may have, or that looks misspelled. Returns
+    /// `None` if none of these applies.
     fn diagnose_near_miss(&self) -> Option<Diagnosis> {
         let effect = self.effect();
         let title = format!("{} is not a local name.", self.name);
@@ -219,7 +221,8 @@ impl QueryFacts {
         typo.map(|(similar, _)| found("misspelled", format!("Did you mean {similar}?")))
     }
 
-    /// Diagnoses a name that no local source has any connection to.
+    /// Diagnoses a query for a name that no container, file or other local source provides or
+    /// mentions.
     fn diagnose_unknown(&self) -> Diagnosis {
         let (name, effect) = (&self.name, self.effect());
         let not_local = format!("{name} is not a local name.");
@@ -264,7 +267,8 @@ impl QueryFacts {
         Diagnosis::new("unknown", not_local, format!("{decides} {effect}")).with_remedy(remedy)
     }
 
-    /// Returns the remedy that lists all changes needed to forward a name that `decider` stops.
+    /// Returns a suggested fix that lists all configuration changes needed to forward a name whose
+    /// query the directive `decider` ends.
     fn forwarding_remedy(&self, decider: &ConfigRef) -> String {
         // A pool has no `fallthrough` property: it passes names on whenever a stage follows it.
         if decider.name == "pool" && self.lacks_forward {
@@ -355,7 +359,8 @@ impl QueryFacts {
         Diagnosis::new("forwarded", format!("{name} is looked up upstream."), text)
     }
 
-    /// Returns the cause, a sentence and a remedy for a source that almost provides the name.
+    /// Returns the cause identifier, a description and a suggested fix for a source that mentions
+    /// the queried name but does not provide it.
     fn describe_near_miss(&self, near_miss: &NearMiss) -> (&'static str, String, String) {
         let (who, name) = (near_miss.owner.short(), &self.name);
         let container = near_miss.owner.name.as_deref().unwrap_or_default();
@@ -432,7 +437,8 @@ impl QueryFacts {
         }
     }
 
-    /// Returns the cause, a sentence and a remedy for a name that `owner` has in another block.
+    /// Returns the cause identifier, a description and a suggested fix for a name that the source
+    /// `owner` provides only in another server block.
     fn other_block(
         &self,
         owner: &RecordOwner,
@@ -458,7 +464,8 @@ impl QueryFacts {
         ("other_block", text, remedy)
     }
 
-    /// Returns the near miss that can be the main cause, if any.
+    /// Returns the source that mentions the queried name without providing it, if one qualifies as
+    /// the main cause of the answer.
     fn main_near_miss(&self) -> Option<&NearMiss> {
         let first = self.near_misses.first();
         first.filter(|it| self.block.is_some() || matches!(it.why, NearMissReason::OtherBlock(_)))
@@ -506,7 +513,7 @@ impl QueryFacts {
         near
     }
 
-    /// Returns a title that describes the client's result.
+    /// Returns a one-sentence headline that describes the response that the client gets.
     fn answer_title(&self) -> String {
         let name = &self.name;
         match &self.result {
@@ -528,7 +535,7 @@ impl QueryFacts {
         }
     }
 
-    /// Returns a sentence that describes the effect on clients.
+    /// Returns a sentence that describes what clients get when they query the name.
     fn effect(&self) -> String {
         match &self.result {
             ClientResult::NoResponse => "Clients get no answer.".to_owned(),
@@ -551,8 +558,8 @@ impl QueryFacts {
         }
     }
 
-    /// Returns sentences that name the sources of the answer, with `how` appended to the first, and
-    /// any addresses that are being held.
+    /// Returns sentences that name the sources of the answer, with `how` appended to the first.
+    /// They also mention addresses that a source has lost but that are still served for a while.
     fn attribution(&self, how: &str) -> String {
         let is_live = |owner: &&RecordOwner| self.held.iter().all(|(held, _)| held != *owner);
         let owners: Vec<String> = self
@@ -583,7 +590,7 @@ fn quoted(block: &ConfigRef) -> ConfigRef {
     config_ref(&format!("\"{}\"", block.name), &block.written)
 }
 
-/// Returns the noun for an owner's kind.
+/// Returns the English noun for the kind of a record's source, such as "container".
 fn kind(owner: &RecordOwner) -> &'static str {
     match &*owner.kind {
         "container" => "container",

@@ -23,9 +23,10 @@ pub(crate) struct QueryFacts {
     pub(crate) client: String,
     /// The server block that handles the query, named by its zone; `None` if no block matches.
     pub(crate) block: Option<ConfigRef>,
-    /// The directive that decides, if one does.
+    /// The directive that ends the query instead of passing it on, if one does.
     pub(crate) decider: Option<ConfigRef>,
-    /// The other directives that would also stop the name from falling through.
+    /// The other directives that would also end the query, because they lack `fallthrough` for the
+    /// name.
     pub(crate) further_deciders: Vec<ConfigRef>,
     /// Whether the server block has no `forward`.
     pub(crate) lacks_forward: bool,
@@ -45,13 +46,17 @@ pub(crate) struct QueryFacts {
     pub(crate) hidden_by_zone: Option<RecordOwner>,
     /// The wildcard that answers for the name, if any.
     pub(crate) wildcard: Option<String>,
-    /// The remaining time for which the name is served, if its only owner has stopped.
+    /// The time for which the name is still served after its only container has stopped, or `None`
+    /// if that is not the case.
     pub(crate) lingers: Option<Duration>,
-    /// The owners that have lost the addresses in the answer, each with the remaining hold time.
+    /// The Kubernetes objects that have lost the addresses in the answer, each with the time for
+    /// which those addresses are still served.
     pub(crate) held: Vec<(RecordOwner, Duration)>,
-    /// The sources that almost provide the name, most likely first.
+    /// The sources that mention the queried name but do not provide it, such as a stopped
+    /// container, most likely cause first.
     pub(crate) near_misses: Vec<NearMiss>,
-    /// Sentences that describe places which may contain the name but are not read.
+    /// Hints about places, such as container labels, that may define the queried name but that the
+    /// server is not configured to read.
     pub(crate) unread: Vec<String>,
     /// The source that provided the name until recently.
     pub(crate) former_owner: Option<FormerOwner>,
@@ -59,7 +64,8 @@ pub(crate) struct QueryFacts {
     pub(crate) docker_unreachable_for: Option<Duration>,
     /// The reason why a Kubernetes cluster that may provide the name is not being watched.
     pub(crate) kubernetes: Option<KubernetesFailure>,
-    /// Whether the name fails because the first lists of a Kubernetes cluster are awaited.
+    /// Whether the query fails because the initial object lists of a Kubernetes cluster have not
+    /// been received yet.
     pub(crate) awaits_kubernetes: bool,
     /// Similar known names, each with whether it differs only by a likely typo.
     pub(crate) similar: Vec<(String, bool)>,
@@ -79,11 +85,12 @@ pub(crate) struct QueryFacts {
     pub(crate) hidden_types: Option<HiddenTypes>,
     /// A local name in the upstream's CNAME chain whose local records differ.
     pub(crate) bypassed: Option<BypassedLocalName>,
-    /// The name in the zone that makes the zone deny the query.
+    /// Another name in the zone whose existence causes the negative answer (RFC 4592 §2.2), if any.
     pub(crate) deeper_name: Option<DeeperName>,
 }
 
-/// Details of a directive that answers for all types of its names, although it has only addresses.
+/// Details of a directive that has only addresses for a name but answers all query types for it,
+/// which hides the upstream's MX, TXT and other records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HiddenTypes {
     /// The properties that the directive needs to let other types fall through. Empty if it does
@@ -94,16 +101,16 @@ pub(crate) struct HiddenTypes {
 /// A local name in the CNAME chain of a forwarded answer, whose local records were bypassed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BypassedLocalName {
-    /// The name.
+    /// The local name that occurs in the upstream's CNAME chain.
     pub(crate) name: String,
-    /// The values that a query for the name itself gets.
+    /// The record values that this server returns when the name is queried directly.
     pub(crate) values: Vec<String>,
 }
 
 /// A name in a zone whose existence changes the answer for another (RFC 4592 §2.2).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DeeperName {
-    /// The name that has records.
+    /// The existing name in the zone that causes the negative answer for the queried name.
     pub(crate) name: String,
     /// The wildcard that would answer otherwise.
     pub(crate) wildcard: Option<String>,
@@ -165,7 +172,8 @@ pub(crate) struct SigningFacts {
 pub(crate) enum SigningError {
     /// Every key is either not yet active or no longer active.
     NoActiveKey {
-        /// A clause that names one key and its state.
+        /// A sentence fragment for the error message that names one DNSSEC key and says why it is
+        /// not active.
         cause: String,
         /// A sentence that says how to make that key sign.
         remedy: String,
@@ -192,10 +200,10 @@ pub(crate) enum ZoneState {
 /// The result that a client gets for an explained query.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ClientResult {
-    /// No response.
+    /// The server sends no response to the client.
     #[default]
     NoResponse,
-    /// A response.
+    /// The server sends a response with this code and these record values.
     Response {
         /// The response code.
         code: String,
@@ -220,7 +228,8 @@ pub(crate) enum LocalData {
     Loop,
 }
 
-/// A source that almost provides a queried name, and the reason why it does not.
+/// A source that mentions a queried name but does not provide it, such as a stopped container, with
+/// the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NearMiss {
     /// The container, file or other source.
@@ -244,9 +253,10 @@ pub(crate) enum NearMissReason {
         /// The label to use instead.
         right: String,
     },
-    /// The name is in a label for publishers, which does not affect local answers.
+    /// The name is in a container label that only publishes it to external DNS servers and does not
+    /// affect this server's answers.
     OnlyPublished {
-        /// The label that would also serve the name here.
+        /// The container label that would make this server answer for the name as well.
         right: String,
     },
     /// The label contains an invalid form of the name.
@@ -259,11 +269,11 @@ pub(crate) enum NearMissReason {
         /// The file and line of `docker-cluster`.
         written: String,
     },
-    /// `only` does not select the container.
+    /// The `only` filter of `docker-cluster` excludes the container.
     NotSelected {
         /// The file and line of `docker-cluster`.
         written: String,
-        /// The labels that `only` checks.
+        /// The container labels that the `only` filter of `docker-cluster` checks.
         labels: Vec<String>,
     },
     /// The line that contains the name cannot be parsed.
@@ -275,11 +285,12 @@ pub(crate) enum NearMissReason {
     NoAddress,
     /// The source belongs to another server block.
     OtherBlock(ConfigRef),
-    /// Another reason, such as that for which a Kubernetes object is skipped.
+    /// The source is skipped for a reason that no other variant covers, as with an ignored
+    /// Kubernetes object.
     LeftOut {
         /// The identifier of the cause.
         cause: &'static str,
-        /// A clause that gives the reason.
+        /// A sentence fragment that says why the source is skipped.
         why: String,
         /// The suggested fix.
         remedy: &'static str,
@@ -316,8 +327,8 @@ pub(crate) struct UpstreamFacts {
 }
 
 impl NearMissReason {
-    /// Returns whether a container has the name in a label that is read, which shows that it was
-    /// meant to provide the name.
+    /// Returns whether the name is in a container label that the server reads, which shows that the
+    /// container was meant to provide it.
     pub(crate) fn is_in_read_label(&self) -> bool {
         matches!(
             self,

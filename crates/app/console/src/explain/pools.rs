@@ -120,8 +120,9 @@ impl Explanation {
         }
     }
 
-    /// Adds that `containers` fail their health checks. `is_elsewhere` means that only another host
-    /// knows the reason for one of them, and `is_served` that their addresses are served anyway.
+    /// Adds to the explanation that `containers` fail their health checks. `is_elsewhere` means
+    /// that only another host knows the reason for one of them, and `is_served` that their
+    /// addresses are served anyway.
     fn with_failing(self, containers: &[String], is_elsewhere: bool, is_served: bool) -> Self {
         let served = if is_served {
             " No address passes its check, so all are served."

@@ -17,7 +17,8 @@ use crate::status::upstreams::describe_state;
 /// The result code of an explanation step and its description.
 type StepSummary = (&'static str, String);
 
-/// The kind of a directive, which selects the part of the trace that describes its step.
+/// The kind of a directive, which determines the part of the query trace that describes its effect
+/// on the query.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum StepKind {
     Layers,
@@ -27,7 +28,8 @@ enum StepKind {
     Forward,
     Dns64,
     Last,
-    /// A query filter or stage with a note in the trace, or a directive that is not a step.
+    /// Any other directive: one that records its own notes in the query trace, or one that plays no
+    /// part in answering.
     Other,
 }
 
@@ -125,8 +127,8 @@ impl StepKind {
     }
 }
 
-/// Returns the location of the pool that contains the name, if the directive `step` provides
-/// pools. All pools share one step.
+/// Returns the file and line of the `pool` directive that contains the queried name, if the
+/// directive named `step` provides pools. An explanation shows all pools as one step.
 fn pool_location(collected: &CollectedFacts, block: &ActiveBlock, step: &str) -> Option<String> {
     let rows = collected.rows.iter();
     let mut rows = rows.filter(|it| layers(block, step).any(|layer| layer == it.row.layer));
@@ -140,8 +142,8 @@ fn not_reached() -> StepSummary {
     ("not_reached", "not reached".to_owned())
 }
 
-/// Summarizes the trace notes of a query filter or of a stage that answers by itself. Returns
-/// `None` if it left no note.
+/// Summarizes the notes that the directive `name` left in the query trace while filtering or
+/// answering the query. Returns `None` if it left none.
 fn summary_from_notes(trace: &QueryTrace, name: &str, kind: StepKind) -> Option<StepSummary> {
     let notes = trace.steps.iter().filter(|note| note.plugin == name);
     let note = notes.min_by_key(|note| note.outcome == StepOutcome::Passes)?;
@@ -157,7 +159,7 @@ fn summary_from_notes(trace: &QueryTrace, name: &str, kind: StepKind) -> Option<
     })
 }
 
-/// Summarizes the step of the zone directive at the location `written`.
+/// Summarizes what the zone directive at the file and line `written` did with the query.
 fn zone(
     collected: &CollectedFacts,
     trace: &QueryTrace,
@@ -178,13 +180,13 @@ fn zone(
     }
 }
 
-/// Returns the layers of `block` that belong to the directive `name`.
+/// Iterates over the record table layers of `block` that belong to the directive `name`.
 fn layers(block: &ActiveBlock, name: &str) -> impl Iterator<Item = LayerId> {
     let layers = block.layers.iter().filter(move |it| it.plugin == name);
     layers.map(|it| it.layer)
 }
 
-/// Summarizes the step of a directive that provides local names.
+/// Summarizes what a directive that provides local names, such as `hosts`, did with the query.
 fn local_summary(
     collected: &CollectedFacts,
     trace: &QueryTrace,
@@ -234,7 +236,8 @@ fn local_summary(
     }
 }
 
-/// Lists the served records of `layers` and their owners, one per line.
+/// Lists the records that the record table layers `layers` serve for the queried name, each with
+/// its source, one per line.
 fn describe_answer(collected: &CollectedFacts, layers: &[LayerId]) -> String {
     let is_served =
         |entry: &&AttributedRow| layers.contains(&entry.row.layer) && entry.row.hidden.is_none();
@@ -266,7 +269,7 @@ fn cache_summary(trace: &QueryTrace, is_over: bool) -> StepSummary {
     }
 }
 
-/// Summarizes the step of the `forward` directive with index `number`.
+/// Summarizes what the `forward` directive with index `number` did with the query.
 fn forward_summary(trace: &QueryTrace, number: usize, is_over: bool) -> StepSummary {
     let order = trace
         .preview
@@ -318,5 +321,5 @@ fn rows(
     rows.map(to_api_row).collect()
 }
 
-/// The maximum number of records listed in a step.
+/// The maximum number of records listed for one directive in a query explanation.
 const MAX_LINES: usize = 8;

@@ -25,7 +25,8 @@ struct ConsoleAccessRules {
     /// The `acl` rules of each server block. The console shows all names, so it is closed to
     /// clients that they restrict.
     acls: Vec<Vec<Located<AclRule>>>,
-    /// The ranges in `allow_from`, which may read the console regardless of `acls`.
+    /// The networks listed in `allow_from`, whose clients may read the console even if an `acl`
+    /// rule restricts them.
     listed: Vec<ipnet::IpNet>,
     /// The configured addresses of the host, which a server in a container does not have itself.
     host_ips: Vec<IpAddr>,

@@ -25,7 +25,7 @@ struct EventSubscriber {
     console: Console,
     /// The event kinds that the client subscribed to.
     kinds: BTreeSet<&'static str>,
-    /// The ID of the last change sent to the client.
+    /// The ID of the last name change (addition or removal) that was sent to the client.
     last_change_id: u64,
     events: mpsc::Sender<StreamEvent>,
 }

@@ -35,17 +35,17 @@ pub(crate) struct ChartMarker {
 /// The number of points on the time axis, which spans ten minutes.
 pub(crate) const CHART_POINTS: usize = 113;
 
-/// The distance between two points, in percent.
+/// The horizontal distance between two points of the chart, in percent of its width.
 const STEP: f64 = 100.0 / 112.0;
 
 const MAX_MARKERS: usize = 8;
 const MAX_LABEL: usize = 16;
 
-/// The smallest distance between two markers, in percent.
+/// The smallest horizontal distance between two markers, in percent of the chart's width.
 const MARKER_SPACING: f64 = 2.4;
 
-/// The outcomes from the top of the stack down: a CSS class, and the share of queries at or below
-/// it.
+/// The bands of the stacked query chart, top first: for each query outcome, its CSS class and a
+/// function for the share of queries in that band and those below it.
 const BANDS: [(&str, ShareFn); 4] = [
     ("fail", |_| 1.0),
     ("deep", |sample| 1.0 - sample.failed),
@@ -58,13 +58,14 @@ type ShareFn = fn(&ChartSample) -> f64;
 struct ChartPlot {
     /// Each sample with its distance from the left edge, newest first.
     points: Vec<(f64, ChartSample)>,
-    /// The rate between two grid lines.
+    /// The difference in queries per second between two horizontal grid lines.
     tick: f64,
     /// The number of grid lines above zero.
     ticks: u8,
 }
 
-/// Draws the samples, given oldest first. The time before the first sample stays empty.
+/// Draws the query chart as SVG from `samples`, given oldest first. The time before the first
+/// sample stays empty.
 pub(crate) fn chart(samples: &[ChartSample], markers: &[ChartMarker]) -> String {
     let mut svg = String::with_capacity(8 * 1024);
     // Writing to a string does not fail.
@@ -183,7 +184,8 @@ impl ChartPlot {
         svg.write_str("<text x=\"100%\" y=\"100%\" dy=\"22\">now</text></g>")
     }
 
-    /// Draws the newest markers that have room, on top of the band of local queries.
+    /// Draws the newest markers of added and removed names that fit without overlapping, on top of
+    /// the chart's band of locally answered queries.
     fn draw_markers(&self, svg: &mut String, markers: &[ChartMarker]) -> fmt::Result {
         let Some(&(start, first)) = self.points.last() else {
             return Ok(());

@@ -22,7 +22,7 @@ use crate::status::upstreams::describe_state;
 use crate::text::age::age;
 use crate::text::{count, display_name, elapsed_since, is_forward_name};
 
-/// The maximum number of changes marked on the chart.
+/// The maximum number of name additions and removals that are marked on the query chart.
 const MAX_MARKERS: usize = 64;
 
 /// The maximum number of files and zones listed individually on the home page.

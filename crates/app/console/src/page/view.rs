@@ -19,9 +19,9 @@ pub(super) struct PageLayout {
 pub(super) struct Headline {
     /// The words of the first sentence, each split where it may wrap on a narrow screen.
     pub(super) title: Vec<Vec<String>>,
-    /// Whether the first sentence needs smaller type.
+    /// Whether the headline is long enough to need a smaller font.
     pub(super) is_long: bool,
-    /// The sentences that follow.
+    /// The explanatory text that is shown below the headline.
     pub(super) text: String,
     /// The remedies and further problems, each as a heading and a text.
     pub(super) todo: Vec<(String, String)>,
@@ -31,7 +31,7 @@ pub(super) struct Headline {
 pub(super) struct LegendEntry {
     /// The CSS class of the chart band that the entry describes; empty if none.
     pub(super) class: &'static str,
-    /// The words before the number.
+    /// The legend text that is shown before the number.
     pub(super) before: &'static str,
     /// The status field that the number comes from; empty if none.
     pub(super) field: &'static str,
@@ -39,7 +39,7 @@ pub(super) struct LegendEntry {
     pub(super) value: String,
     /// The unit of the number.
     pub(super) unit: &'static str,
-    /// The words after the number.
+    /// The legend text that is shown after the number.
     pub(super) after: &'static str,
 }
 
@@ -52,7 +52,7 @@ pub(crate) struct ChangeLine {
     pub(crate) name: String,
     /// The link to the name's explanation.
     pub(super) href: String,
-    /// The source of the name, or what happened to that source.
+    /// A description of the container or file that provides the name, or of what happened to it.
     pub(crate) who: String,
     /// The time since the change, formatted.
     pub(crate) age: String,

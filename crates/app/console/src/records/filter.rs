@@ -10,11 +10,11 @@ use crate::http::list::ListPage;
 /// The filter and page position for a listing of records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RecordFilter {
-    /// Lower-case text that the name, value or owner must contain.
+    /// Lower-case search text that a record's name, value or source description must contain.
     pub(crate) text: Option<String>,
     /// The record type to match.
     pub(crate) rtype: Option<String>,
-    /// The owner's host to match.
+    /// The host that a record's source must be on, or `None` for any host.
     pub(crate) host: Option<String>,
     /// The state to match: `served` or `hidden`.
     pub(crate) state: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) struct RecordPageBuilder<'f> {
     after: Option<Vec<u8>>,
     /// A reusable buffer for the sort key of the current name.
     key: Vec<u8>,
-    /// The rows of the smallest names so far, by sort key.
+    /// The records of the names that sort first among those seen so far, by sort key.
     page: BTreeMap<Vec<u8>, Vec<RecordItem>>,
     /// The number of matching rows on all pages.
     total: usize,
@@ -61,8 +61,8 @@ impl<'f> RecordPageBuilder<'f> {
         }
     }
 
-    /// Offers a name in wire form that has `count` matching rows. `rows` is called only if the name
-    /// belongs on the page. A name may be offered again with further rows.
+    /// Considers a name in wire form, with `count` matching records, for the page. `rows` is called
+    /// only if the name belongs on the page. A name may be offered again with further records.
     pub(crate) fn offer(
         &mut self,
         name: &[u8],

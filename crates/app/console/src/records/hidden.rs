@@ -42,8 +42,8 @@ impl RowsOfName<'_> {
         }))
     }
 
-    /// Returns why a block that looks up `qname` does not answer with a row. `qname` is the owner,
-    /// or a name below it if it is a wildcard.
+    /// Returns why a server block that looks up `qname` does not answer with a table record, or
+    /// `None` if it does. `qname` is the record's owner name, or a name below it for a wildcard.
     pub(crate) fn for_query(
         self,
         block: &ActiveBlock,
@@ -76,7 +76,8 @@ impl RowsOfName<'_> {
         (!is_served).then_some(EARLIER_STAGE)
     }
 
-    /// Returns why a zone, which has merged the rows of its names, does not contain a row.
+    /// Returns why a record from the record table was left out when its name was merged into a
+    /// zone, or `None` if the zone contains it.
     fn in_zone(
         self,
         block: &ActiveBlock,
@@ -121,7 +122,8 @@ pub(crate) fn of_zone_record(
     }))
 }
 
-/// Returns why a block answers no query with a record, given the reason for one query name.
+/// Returns why a server block answers no query at all with a record, given the reason for each
+/// single query name. Returns `None` if some query gets the record.
 fn for_any_query(
     block: &ActiveBlock,
     owner: &Name,
@@ -140,7 +142,8 @@ fn for_any_query(
     }))
 }
 
-/// Returns `None` if any of the reasons is, and otherwise the most specific one.
+/// Combines the reasons why a record is hidden. Returns `None` (served) if any of them is `None`,
+/// and otherwise the most specific reason.
 fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'static str> {
     let mut combined = NOT_ASKED;
     for reason in reasons {
@@ -152,7 +155,8 @@ fn combined(reasons: impl Iterator<Item = Option<&'static str>>) -> Option<&'sta
     Some(combined)
 }
 
-/// Returns the reason why a row is hidden within its own layer, if it is.
+/// Returns the reason why a record is hidden within its own record table layer, or `None` if it is
+/// not.
 fn in_layer(row: &RowExplanation) -> Option<&'static str> {
     row.hidden.map(|reason| match reason {
         HiddenReason::CnameBesideOtherData => "beside_other_data",

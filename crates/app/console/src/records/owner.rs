@@ -4,7 +4,7 @@ use portolan_table::RecordSource;
 
 use crate::api::RecordOwner;
 
-/// Returns the owner description of a table source. `host` is the name of this host.
+/// Converts the source of a table record to its API description. `host` is the name of this host.
 pub(crate) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
     let here = RecordOwner {
         host: host.to_owned(),
@@ -59,7 +59,8 @@ pub(crate) fn owner(source: &RecordSource, host: &str) -> RecordOwner {
     }
 }
 
-/// Parses the caption sent by another member, such as `container web (3f2a9c1b7e44) on attic`.
+/// Parses the source description that another cluster member sent with its records, such as
+/// `container web (3f2a9c1b7e44) on attic`.
 fn remote_owner(member: &str, caption: &str) -> RecordOwner {
     let host = member.rsplit_once('#').map_or(member, |(name, _)| name);
     let what = caption.strip_suffix(&format!(" on {host}"));

@@ -30,7 +30,8 @@ enum SourceMatch {
     OtherHost,
     /// The source's description contains the search text.
     HasText,
-    /// The source does not decide: the name or the value must contain the search text.
+    /// The source's description lacks the search text, so a record matches only if its name or
+    /// value contains it.
     Undecided,
 }
 

@@ -19,19 +19,22 @@ use crate::text::display_name;
 
 const UNREACHABLE_NAME: ProblemKind = ProblemKind::notice("unreachable_name");
 
-/// The time that the table must stay unchanged before a check. Server blocks that read the same
-/// engine learn of a container at slightly different times.
+/// The time that the record table must stay unchanged before it is checked for names that no query
+/// reaches. Server blocks that read the same Docker engine learn of a container at slightly
+/// different times.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
-/// The maximum time to wait for a quiet period before checking anyway.
+/// The maximum time to wait for the record table to stop changing before checking for unreachable
+/// names anyway.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
-/// The pause after a check, as a multiple of its duration. This limits the CPU time to 1 %.
+/// The pause after a check for unreachable names, as a multiple of the check's duration. This
+/// limits the CPU time to 1 %.
 const PAUSE_FACTOR: u32 = 100;
 
 const MAX_PAUSE: Duration = Duration::from_mins(1);
 
-/// The maximum number of names that are reported.
+/// The maximum number of unreachable names that are reported as problems.
 const MAX_NAMES: usize = 100;
 
 struct ChangeNotifier(Arc<Notify>);
@@ -42,7 +45,8 @@ impl TableObserver for ChangeNotifier {
     }
 }
 
-/// Checks the names after each change of the table or the configuration. Never returns.
+/// Reports the names that no query can reach, checking again after each change of the record table
+/// or the configuration. Never returns.
 pub(crate) async fn run(handles: Arc<ConsoleHandles>) {
     let (reporter, changed) = (ProblemReporter::new(), handles.active_config.replaced());
     let observer = Arc::new(ChangeNotifier(Arc::clone(&changed)));
@@ -115,7 +119,8 @@ fn is_checked(source: &RecordSource) -> bool {
     )
 }
 
-/// Returns the problem of a name, unless it is answered or has another use.
+/// Returns a problem report for a name that no query can reach, or `None` if the name is answered
+/// or has another use.
 fn problem(rows: RowsOfName<'_>, layout: &ConfigLayout) -> Option<Problem> {
     let mut found = None;
     // Rows that their own layer hides, such as targets that are down, are reported elsewhere.

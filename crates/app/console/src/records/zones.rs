@@ -68,7 +68,8 @@ impl<'l> ZoneRecords<'l> {
         hasher.finish()
     }
 
-    /// Offers the records that match `filter` to `page`. `host` is the name of this host.
+    /// Passes the records of all zones that match `filter` to the page builder `page`. `host` is
+    /// the name of this host.
     pub(crate) fn offer(
         &self,
         page: &mut RecordPageBuilder<'_>,
@@ -95,7 +96,7 @@ impl ListedZone<'_> {
         )
     }
 
-    /// Offers the zone's records that match `filter` to `page`.
+    /// Passes the zone's records that match `filter` to the page builder `page`.
     fn offer(&self, page: &mut RecordPageBuilder<'_>, filter: &RecordFilter, host: &str) {
         let owner = RecordOwner {
             kind: "zone".to_owned(),
@@ -152,8 +153,8 @@ impl ListedZone<'_> {
         }
     }
 
-    /// Returns one of the zone's own RRsets as it should be listed, and whether an earlier stage
-    /// has replaced it.
+    /// Returns one of the zone's own RRsets as it should be listed, and whether records from an
+    /// earlier directive have replaced it.
     fn listed_rrset<'z>(&'z self, name: &Name, set: RrsetRef<'z>) -> (RrsetRef<'z>, bool) {
         match self.served.rrset(name, set.rtype()) {
             // List the SOA with the serial that is actually served.

@@ -62,7 +62,8 @@ pub(crate) fn answering(block: &ActiveBlock, trace: &QueryTrace) -> Option<ZoneF
     Some(facts(block, &zone, &trace.effective_name))
 }
 
-/// Returns the state of a zone at `name`: unavailable, delegated, presigned or open.
+/// Returns the state of a zone at `name`: unavailable, delegated, signed elsewhere, or answering
+/// normally.
 pub(crate) fn state_at(zone: &ActiveZone, name: &Name) -> ZoneState {
     let content = match &zone.content {
         Ok(content) => content,

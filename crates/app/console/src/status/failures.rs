@@ -15,7 +15,8 @@ const ONE_IN: u64 = 20;
 /// nearly this many.
 const MIN_FAILURES: u64 = 10;
 
-/// Raises or clears the problems, given the totals of the last minute.
+/// Raises or clears the problem reports about a high rate of failed queries, given the query totals
+/// of the last minute.
 pub(crate) fn report(reporter: &ProblemReporter, minute: &QueryTotals) {
     reporter.replace(FAILURES, failures(minute.all(), minute.failed));
     reporter.replace(OVERLOADED, overloaded(minute.rejected));

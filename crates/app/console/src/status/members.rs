@@ -21,8 +21,9 @@ impl Console {
         list.ok_or_else(parameters::stale_cursor)
     }
 
-    /// Returns how many forward names of a member were most recently removed, and when. Returns
-    /// `None` if the change log no longer covers the whole removal.
+    /// Returns the number of names, not counting reverse names, that were last removed for the
+    /// cluster member `id`, and the time of the removal. Returns `None` if the change log no longer
+    /// covers the whole removal.
     pub(crate) fn withdrawn(&self, id: &str) -> Option<(usize, SystemTime)> {
         let of_member = |entry: &ChangeLogEntry| match &entry.change.source {
             RecordSource::Remote { member, .. } => **member == *id,

@@ -19,7 +19,8 @@ pub(crate) fn all(redact: fn(&str) -> String) -> Vec<ProblemItem> {
         .collect()
 }
 
-/// Returns the problems that can affect a query for `qname` that takes these steps.
+/// Returns the current problems that can affect a query for `qname`, given the directives that it
+/// passes through.
 pub(crate) fn affecting(
     layout: &ConfigLayout,
     qname: &Name,

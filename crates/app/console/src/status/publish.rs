@@ -10,7 +10,8 @@ use crate::http::parameters;
 use crate::http::parameters::ParameterError;
 
 impl Console {
-    /// Returns the requested page of the publishers' zones.
+    /// Returns the requested page of the external zones that names are published to, with their
+    /// state.
     pub(crate) fn published(&self, query: &str) -> Result<ListPage<ZoneReport>, ParameterError> {
         let page = parameters::pagination(query)?;
         let key = |report: &ZoneReport| format!("{} {}", report.publisher, report.zone);
@@ -18,7 +19,8 @@ impl Console {
             .ok_or_else(parameters::stale_cursor)
     }
 
-    /// Takes over the existing records of the name given in the query string.
+    /// Lets the publishers take ownership of the records that already exist on the external DNS
+    /// server for the name in the query string.
     pub(crate) async fn take_over(
         &self,
         query: &str,

@@ -9,11 +9,11 @@ use crate::text::{count, join_list};
 /// suit dashboard widgets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ServerStatus {
-    /// `healthy`, `degraded`, `starting` or `stopping`.
+    /// The server's overall state: `healthy`, `degraded`, `starting` or `stopping`.
     pub state: String,
     /// The title of the worst problem, or a statement that there is none.
     pub title: String,
-    /// The sentences that follow.
+    /// The explanatory text that is shown after the headline in `title`.
     pub text: String,
     /// The current problems, worst first. Only the oldest of each code are listed.
     pub problems: Vec<ProblemItem>,
@@ -33,7 +33,8 @@ pub struct ServerStatus {
     pub rows: usize,
     /// The number of records that are not served.
     pub hidden: usize,
-    /// `connected` or `away`; `None` without a Docker engine.
+    /// The state of the Docker connection: `connected` or `away` (unreachable); `None` without a
+    /// Docker engine.
     pub docker: Option<String>,
     /// The number of cluster members, including this one; `None` without a cluster.
     pub members: Option<usize>,
@@ -67,12 +68,12 @@ pub struct ServerStatus {
     pub loaded: Option<String>,
 }
 
-/// The facts from which the headline of a status is made.
+/// The facts about the server from which the title and text of its status report are composed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StatusOverview {
     /// Whether the server is shutting down.
     pub(crate) is_stopping: bool,
-    /// Whether the server still waits for sources.
+    /// Whether the server is still waiting for its record sources to load.
     pub(crate) is_starting: bool,
     /// The problems in the registry, worst first.
     pub(crate) problems: Vec<ProblemItem>,
@@ -94,17 +95,18 @@ pub(crate) struct StatusOverview {
     pub(crate) upstreams: usize,
     /// The number of upstreams that have never answered.
     pub(crate) unconfirmed_upstreams: usize,
-    /// Whether an upstream that has never answered has been queried.
+    /// Whether queries have been sent to an upstream that has not answered any so far.
     pub(crate) has_unanswered_queries: bool,
-    /// The label that gives a container a name, or `None` without an engine.
+    /// The key of the Docker label that gives a container a DNS name, or `None` without a Docker
+    /// engine.
     pub(crate) label: Option<String>,
 }
 
-/// The headline of a server that waits for its first name.
+/// The status headline of a server that has no local names to serve yet.
 pub(crate) const NO_NAMES: &str = "No names yet.";
 
 impl ServerStatus {
-    /// Returns the problem that the title and the text describe, and the other problems.
+    /// Splits the problems into the one that the status headline describes, if any, and the rest.
     pub(crate) fn split_headline(&self) -> (Option<&ProblemItem>, &[ProblemItem]) {
         match self.problems.split_first() {
             Some((worst, others)) if worst.title == self.title => (Some(worst), others),
@@ -135,7 +137,7 @@ impl ServerStatus {
         }))
     }
 
-    /// Returns whether something that is configured does not work.
+    /// Returns whether any current problem means that a configured feature does not work.
     pub(crate) fn has_malfunctions(&self) -> bool {
         self.problems.iter().any(ProblemItem::is_malfunction)
     }

@@ -25,9 +25,9 @@ const SAMPLES_PER_MINUTE: usize = 11;
 /// A sliding window of query counter samples. Clones share their state.
 #[derive(Clone)]
 pub struct TrafficHistory {
-    /// The counters of blocks with a `prometheus` directive.
+    /// The query metrics of server blocks with a `prometheus` directive.
     exported: Families,
-    /// The counters of blocks without a `prometheus` directive.
+    /// The query metrics of server blocks without a `prometheus` directive.
     unexported: Families,
     /// The most recent counter snapshots, oldest first.
     snapshots: Arc<Mutex<VecDeque<(Instant, QueryTotals)>>>,

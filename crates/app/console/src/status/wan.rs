@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::text::format_timestamp;
 
-/// Returns the full state of the public address as JSON.
+/// Returns the full state of public IP address discovery as JSON.
 pub(crate) fn document(wan: &WanMonitor) -> Value {
     let [wan4, wan6] = wan.families().map(|family| {
         let answers = family.answers.iter().map(|answer| {
@@ -34,7 +34,8 @@ pub(crate) fn document(wan: &WanMonitor) -> Value {
     json!({ "wan4": wan4, "wan6": wan6 })
 }
 
-/// Returns the esddns-compatible `/raw` route.
+/// Returns the `/raw` route, which reports the public IP address in the format of the dynamic DNS
+/// tool esddns.
 pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::PublicAddress,
@@ -46,7 +47,8 @@ pub fn wan_raw_route(wan: WanMonitor) -> AdminRoute {
     }
 }
 
-/// Returns the route of `/`, which the liveness probe of esddns requests.
+/// Returns the route for `/`, which liveness probes written for the dynamic DNS tool esddns
+/// request.
 pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::PublicAddressPage,
@@ -58,7 +60,7 @@ pub fn wan_page_route(wan: WanMonitor) -> AdminRoute {
     }
 }
 
-/// Returns the facts of `/raw` as text.
+/// Returns the public IP address details of the `/raw` endpoint as plain text.
 fn page(wan: &WanMonitor) -> String {
     let [family, _] = wan.families();
     let address = family

@@ -8,7 +8,8 @@ use portolan_telemetry::admin::{
 
 use crate::version::{BUILD_TIME, REVISION, VERSION};
 
-/// Returns the Joyride-compatible `/version` route.
+/// Returns the `/version` route, compatible with that of Joyride, the DNS server that Portolan
+/// replaces.
 pub(super) fn route() -> AdminRoute {
     AdminRoute {
         serves: EndpointKind::Version,

@@ -8,7 +8,8 @@ pub(super) const INTERFACE_MISSING: ProblemKind = ProblemKind::warning("interfac
 pub(super) const NO_LISTENER: ProblemKind = ProblemKind::warning("no_listener");
 pub(super) const BIND_FAILED: ProblemKind = ProblemKind::warning("bind_failed");
 
-/// Returns the problem for an address that the host lacks, which is normal on a keepalived standby.
+/// Returns the problem report for a `bind` address that the host lacks, which is normal on a
+/// keepalived standby.
 pub(super) fn address_missing(target: &str, title: String, bind: &SourcePosition) -> Problem {
     Problem::new(ADDRESS_MISSING, target, title)
         .with_detail("The server answers queries there as soon as the address is available.")
@@ -34,7 +35,8 @@ pub(super) fn interface_missing(name: &str, bind: &SourcePosition) -> Problem {
     .with_plugin("bind")
 }
 
-/// Returns the problem for a server block that has none of its addresses.
+/// Returns the problem report for a server block that cannot listen because the host has none of
+/// its `bind` addresses.
 pub(super) fn no_listener(missing: &[String], bind: &SourcePosition) -> Problem {
     let title = format!("No client can reach the server block with the bind directive at {bind}.");
     Problem::new(NO_LISTENER, bind.to_string(), title)

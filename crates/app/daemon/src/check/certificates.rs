@@ -61,7 +61,8 @@ fn certificate_warnings(certificates: &[Arc<ServerCertificate>]) -> impl Iterato
         })
 }
 
-/// Returns a warning if clients cannot verify the name or addresses of `designated`.
+/// Returns a warning if clients cannot verify the certificate for the name or addresses of the
+/// designated resolver (RFC 9462).
 fn unverifiable(
     designated: &DdrSettings,
     certificates: &[Arc<ServerCertificate>],

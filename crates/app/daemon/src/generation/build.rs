@@ -26,13 +26,14 @@ use crate::pipeline::{BlockPipeline, ZoneContext};
 use crate::services::SharedServices;
 use crate::{clusters, hooks, pipeline, publish};
 
-/// The builder of a new generation.
+/// A builder for a generation: the sources, caches and listener routes that run for one
+/// configuration.
 pub(super) struct GenerationBuilder<'a> {
-    /// The reusable state of the previous generation.
+    /// The sources, cluster members and caches of the previous configuration, which may be reused.
     before: &'a RetainedState,
-    /// The generation under construction.
+    /// The running state under construction for the new configuration.
     next: &'a mut PendingGeneration,
-    /// The services that all generations share.
+    /// The process-wide services that outlive reloads.
     services: &'a mut SharedServices,
     /// The TSIG keys.
     keys: Arc<TsigKeyring>,
@@ -285,8 +286,8 @@ impl<'a> GenerationBuilder<'a> {
         plan.endpoints.extend(endpoints);
     }
 
-    /// Adds the public address settings, and the `/raw` endpoint at every `health` address and at
-    /// the directive's own address.
+    /// Adds the settings for public IP address discovery, and its `/raw` HTTP endpoint at every
+    /// `health` address and at the address given in `wan-address`.
     fn add_wan(&mut self, config: &ValidatedConfig) {
         let Some(wan) = &config.wan_address else {
             return;

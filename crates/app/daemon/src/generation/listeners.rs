@@ -25,7 +25,8 @@ pub(super) struct ListenerSetup {
     settings: BTreeMap<ListenAddr, (SocketOptions, ListenerSettings)>,
     /// The host's addresses, read once because they can change while the configuration is built.
     pub(super) interfaces: Vec<HostInterfaceAddress>,
-    /// The stage that advertises the encrypted listeners to clients, or `None` if there are none.
+    /// The query handler that advertises the encrypted listeners to clients (RFC 9462), or `None`
+    /// if there are none.
     discovery: Option<Arc<DiscoveryStage>>,
 }
 
@@ -69,7 +70,8 @@ impl ListenerSetup {
         Ok(listeners)
     }
 
-    /// Returns `stages`, preceded by the discovery stage if `zones` includes the root.
+    /// Returns `stages`, preceded by the one that advertises the encrypted listeners (RFC 9462) if
+    /// `zones` includes the root.
     pub(super) fn with_discovery(
         &self,
         zones: &[Name],
@@ -158,7 +160,8 @@ fn rate_limiter(blocks: &[&ServerBlock], services: &SharedServices) -> Arc<RateL
     ))
 }
 
-/// Returns a directive from the first block that contains it.
+/// Returns the settings of a directive from the first server block that contains it, or `None` if
+/// none does.
 fn first<'b, T>(
     blocks: &[&'b ServerBlock],
     directive: fn(&ServerBlock) -> &Option<Located<T>>,

@@ -14,15 +14,15 @@ use crate::services::SharedServices;
 use crate::source::{RunningSource, SourceConfig};
 use crate::startup::AwaitedSources;
 
-/// The name sources of a server block and their table layers.
+/// The record sources of a server block, and the record table layers that hold their records.
 pub(super) struct BlockSources {
-    /// The layers that queries search, in lookup order.
+    /// The record table layers that queries search, in lookup order.
     pub(super) layers: Vec<LocalLayer>,
-    /// The layers of all sources, including those that no query searches.
+    /// The record table layers of all the block's sources, including those that no query searches.
     sources: Vec<LayerId>,
     /// The loading progress of the sources.
     pub(super) startup: StartupProgress,
-    /// The hook that counts lookups in the layers.
+    /// The hook that counts the server block's record table lookups for metrics, if any.
     pub(super) lookups: Option<Arc<dyn LookupLog>>,
 }
 
@@ -58,7 +58,8 @@ impl BlockSources {
         })
     }
 
-    /// Returns the sources of the block in their order. Each of them is either kept or new.
+    /// Returns the server block's running record sources in order, whether reused from the previous
+    /// configuration or newly started.
     pub(super) fn running<'s>(
         &self,
         kept: &'s SourceSet,
@@ -69,8 +70,8 @@ impl BlockSources {
     }
 }
 
-/// Returns the layer of a source, starting the source unless an identical one is running, and adds
-/// it to `awaited`.
+/// Returns the record table layer of a source, starting the source unless an identical one is
+/// running. Adds the source to `awaited`, which tracks its loading.
 async fn source_layer(
     config: &dyn SourceConfig,
     awaited: &mut AwaitedSources,

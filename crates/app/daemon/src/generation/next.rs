@@ -20,7 +20,8 @@ use crate::clusters::RunningMember;
 use crate::location::ListenerLocations;
 use crate::source::SourceIdentity;
 
-/// The state of a generation that the next one may reuse.
+/// The record sources, cluster members and caches of a running configuration, which a reload may
+/// reuse.
 #[derive(Default)]
 pub(super) struct RetainedState {
     pub(super) sources: SourceSet,
@@ -28,16 +29,17 @@ pub(super) struct RetainedState {
     pub(super) caches: RetainedCaches,
 }
 
-/// A generation that has been built but is not served yet.
+/// The running state of a new configuration that has been built but does not serve queries yet.
 pub(crate) struct PendingGeneration {
-    /// The state that later generations may reuse. Contains only the new sources; reused ones stay
-    /// with the previous generation until the switch.
+    /// The state that later reloads may reuse. Contains only the newly started record sources;
+    /// reused ones stay with the previous configuration until the switch.
     pub(super) retained: RetainedState,
-    /// The identities of all sources that this generation uses, new or reused.
+    /// The identities of all record sources that this configuration uses, new or reused.
     pub(super) identities: HashSet<SourceIdentity>,
-    /// Cancels the tasks that belong only to this generation.
+    /// Cancels the tasks that belong only to this configuration and do not survive a reload.
     pub(super) stop: CancellationToken,
-    /// Cancelled when the generation starts serving, which releases the tasks that wait for that.
+    /// A signal that is cancelled when this configuration starts serving queries, which wakes the
+    /// tasks that wait for that moment.
     pub(super) activated: CancellationToken,
     /// The DNS listeners and admin endpoints to open.
     pub(crate) plan: ListenPlan,
@@ -62,14 +64,14 @@ pub(crate) struct ListenPlan {
     pub(crate) endpoints: Vec<AdminEndpoint>,
     /// The behavior of `/ready` after the server has been ready once.
     pub(crate) monitor: ReadinessMode,
-    /// Zones by listener, for the banner.
+    /// Each served zone with its listener, for the startup banner.
     pub(crate) zones: Vec<(Name, ListenAddr)>,
     /// The configuration location that requested each address, for error messages.
     pub(crate) locations: ListenerLocations,
 }
 
 impl PendingGeneration {
-    /// Creates an empty generation whose tasks are also cancelled by `stop`.
+    /// Creates the empty state for a new configuration, whose tasks are also cancelled by `stop`.
     pub(super) fn new(stop: &CancellationToken) -> Self {
         Self {
             retained: RetainedState::default(),

@@ -6,7 +6,8 @@ use portolan_table::LayerId;
 
 use crate::source::{RunningSource, SourceIdentity};
 
-/// Sources in the order in which they were added, indexed by identity and by layer.
+/// The running record sources in the order in which they were added, indexed by identity and by
+/// record table layer.
 #[derive(Default)]
 pub(super) struct SourceSet {
     sources: Vec<RunningSource>,

@@ -12,7 +12,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::services::SharedServices;
 
-/// The caches of a generation, by the zones of their server blocks.
+/// The response caches of one configuration, by the zones of their server blocks, kept for reuse
+/// after a reload.
 #[derive(Default)]
 pub(super) struct RetainedCaches(BTreeMap<Arc<[Name]>, Vec<RetainedCache>>);
 
@@ -50,7 +51,8 @@ impl RetainedCaches {
     }
 }
 
-/// Returns the `forward` stanzas of the active configuration.
+/// Returns the running `forward` directives of the active configuration, whose upstream state the
+/// new configuration may inherit.
 pub(super) fn predecessors(services: &SharedServices) -> Arc<forward::PreviousStanzas> {
     let layout = services.active_config.load();
     let resolvers = layout.blocks.iter().flat_map(|block| &block.resolver);
@@ -111,7 +113,7 @@ pub(super) async fn resolver(
     Ok(Some(forward::Resolver::new(cache, stanzas, &context)))
 }
 
-/// Returns the previous generation's cache if its configuration is unchanged and `flush_on_reload`
+/// Returns the cache from before the reload if its configuration is unchanged and `flush_on_reload`
 /// is off, otherwise a new cache.
 fn cache(
     key: &CacheIdentity,

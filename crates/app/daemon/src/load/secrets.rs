@@ -9,7 +9,7 @@ use portolan_config::Secrets;
 
 static KNOWN: LazyLock<RwLock<Secrets>> = LazyLock::new(RwLock::default);
 
-/// Returns a message with a placeholder for each secret.
+/// Returns `text` with each secret of the configuration replaced by a placeholder.
 pub fn redact(text: &str) -> String {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
     known.redact(text)

@@ -8,7 +8,8 @@ use portolan_config::ServerBlock;
 use portolan_pool::SharedPool;
 use portolan_server::ResponseFilter;
 
-/// Returns the response filter for a block's pools, or `None` if they need none.
+/// Returns the filter that a server block's `pool` directives apply to responses, or `None` if they
+/// need none.
 pub(super) fn response_filter(
     block: &ServerBlock,
     resolved: &[SharedPool],

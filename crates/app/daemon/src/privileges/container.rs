@@ -8,13 +8,15 @@ use std::path::Path;
 
 use nix::unistd::{Pid, getppid};
 
-/// Returns whether a container runs only this process, apart from an init.
+/// Returns whether this process is the main process of a container, that is, PID 1 or started
+/// directly by the container's init.
 pub(crate) fn is_main_process() -> bool {
     let marked = MARKER_FILES.iter().any(|mark| Path::new(mark).exists());
     is_main(Pid::this().as_raw(), getppid().as_raw(), marked)
 }
 
-/// Decides from the process ID, the parent's ID, and whether a container marker file exists.
+/// Returns whether this is a container's main process, given its process ID, its parent's ID, and
+/// whether a container marker file exists.
 fn is_main(pid: i32, parent: i32, marked: bool) -> bool {
     // Not every runtime creates a marker file, but outside a container PID 1 is the host's init.
     // `docker run --init` makes an init our parent.

@@ -10,15 +10,16 @@ pub(super) struct ConfigDigests {
     /// The digest or error of the configuration that last failed, which is not retried until it
     /// changes.
     pub(super) failed: Option<String>,
-    /// The load error that occurs only because the process is no longer root.
+    /// The error from loading the configuration that occurs only because the process is no longer
+    /// root, if any.
     pub(super) unreadable: Option<String>,
 }
 
 /// The metrics of configuration reloads.
 pub(super) struct ReloadCounters {
-    /// `coredns_reload_failed_total`
+    /// The number of failed reloads, exported as `coredns_reload_failed_total`.
     failed: IntCounter,
-    /// `coredns_reload_version_info`
+    /// The digest of the active configuration, exported as `coredns_reload_version_info`.
     version: IntGaugeVec,
 }
 

@@ -9,16 +9,19 @@ use tokio::time::Instant;
 
 use super::{Supervisor, problems};
 
-/// The time between two inspections, unless the configuration is slow to read.
+/// The time between two periodic checks of the process and its configuration file, unless the
+/// configuration is slow to read.
 pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(2);
 
 const MAX_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The interval as a multiple of the time that an inspection takes.
+/// The interval between periodic checks as a multiple of the time that one takes, which limits
+/// their CPU use.
 const IDLE_FACTOR: u32 = 200;
 
 impl Supervisor {
-    /// Runs all checks, and returns the time until they are due again.
+    /// Runs the periodic checks of the process and its configuration file, and returns the time
+    /// until they are due again.
     pub(super) async fn inspect(&mut self) -> Duration {
         let start = Instant::now();
         self.write_pid_file();

@@ -26,13 +26,14 @@ const RUNNING_AS_ROOT: ProblemKind = ProblemKind::info("running_as_root");
 /// The address of the version endpoint when the operator has not chosen one.
 const DEFAULT_VERSION_ADDRESS: &str = ":8081";
 
-/// The time that a stalled log remains a problem after the last dropped line.
+/// The time for which the problem report about a stalled log stays raised after the last dropped
+/// line.
 const LOG_STALL_LIFETIME: Duration = Duration::from_secs(30);
 
 const HOW_TO_RELOAD: &str = "send SIGHUP to the server (docker kill -s HUP CONTAINER, or \
                              systemctl reload portolan)";
 
-/// The zone of problems that can affect the answer for any name.
+/// The root zone, used as the scope of problem reports that can affect the answer for any name.
 const ALL_NAMES: &str = ".";
 
 pub(super) fn reload_failed(file: &str, error: &anyhow::Error) -> Problem {
@@ -97,7 +98,8 @@ pub(super) fn config_unreadable(file: &str, user: u32) -> Problem {
         ))
 }
 
-/// Describes an ignored directive without quoting the file, because other hosts can read problems.
+/// Returns the problem report for an ignored directive. It does not quote the configuration file,
+/// because other hosts can read the reports.
 pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
     let (name, at) = (ignored.directive, &ignored.position);
     let title = match ignored.extent {
@@ -110,7 +112,8 @@ pub(super) fn directive_ignored(ignored: &IgnoredDirective) -> Problem {
         .with_plugin(name)
 }
 
-/// Describes the warnings that [`directive_ignored`] does not cover.
+/// Returns a problem report for the configuration warnings that [`directive_ignored`] does not
+/// cover, or `None` if there are none.
 pub(super) fn config_warnings(file: &str, loaded: &LoadedConfig) -> Option<Problem> {
     let positions = loaded.warnings.iter().map(|warning| &warning.position);
     let mut others = positions.filter(|at| loaded.ignored.iter().all(|it| it.position != **at));

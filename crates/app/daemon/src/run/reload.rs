@@ -8,7 +8,8 @@ use super::{Supervisor, problems};
 use crate::load::LoadError;
 use crate::process::warn;
 
-/// The time that new sources may delay a reload. The old ones keep serving meanwhile.
+/// The maximum time that a reload waits for new record sources to load. The old ones keep serving
+/// meanwhile.
 const RELOAD_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Supervisor {
@@ -27,7 +28,8 @@ impl Supervisor {
         }
     }
 
-    /// Starts to watch for writers of the configuration file, if `reload` is going to read it.
+    /// Starts detecting whether another program is writing the configuration file, if the `reload`
+    /// directive will poll that file.
     pub(super) async fn watch_writers(&mut self, config: &portolan_config::ValidatedConfig) {
         if let (None, Some(_), Some(path)) = (&self.writers, &config.reload, self.origin.path()) {
             self.writers = Some(portolan_files::WriteWatch::new(path).await);

@@ -13,13 +13,13 @@ use tokio_util::task::TaskTracker;
 use crate::clusters::RunningMember;
 use crate::network::NetworkMonitor;
 
-/// The services that all name sources share.
+/// The services that all record sources, such as Docker engines and hosts files, share.
 pub(crate) struct SourceServices {
     /// The record table's writer.
     pub(crate) builder: BuilderHandle,
     /// The network of this host.
     pub(crate) network: NetworkMonitor,
-    /// This host's public address.
+    /// The monitor of this host's public IP address.
     pub(crate) wan: WanMonitor,
     /// Sends the probes of health checks.
     pub(crate) prober: HealthProber,
@@ -36,7 +36,7 @@ pub(crate) struct SourceServices {
 pub(crate) struct SourceContext<'a> {
     /// The source's layer in the record table.
     pub(crate) layer: LayerId,
-    /// The cluster members that may share the source's names.
+    /// The running cluster members, one of which may share this source's names with other servers.
     pub(crate) clusters: &'a [RunningMember],
     pub(crate) parts: &'a SourceServices,
     /// Cancels this source.
@@ -44,7 +44,7 @@ pub(crate) struct SourceContext<'a> {
 }
 
 impl SourceContext<'_> {
-    /// Returns the context in which the source follows the addresses of this host.
+    /// Returns the handles that the source needs to track this host's IP addresses.
     pub(crate) fn host(&self) -> HostContext {
         HostContext {
             detected: self.parts.network.addresses(),
@@ -55,8 +55,8 @@ impl SourceContext<'_> {
         }
     }
 
-    /// Adds the source's layer to the table, which accepts changes to it once this returns. If
-    /// `feed` is given, the layer's rows are also sent there.
+    /// Adds the source's layer to the record table, which accepts changes to it once this returns.
+    /// If `feed` is given, the layer's records are also sent to that subscriber.
     pub(crate) async fn add_layer(&self, wildcard_depth: WildcardDepth, feed: Option<SourceFeed>) {
         let options = LayerOptions { wildcard_depth };
         let builder = &self.parts.builder;

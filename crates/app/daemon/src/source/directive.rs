@@ -38,21 +38,23 @@ pub(crate) trait SourceConfig {
     /// Returns the source's identity. A reload keeps a running source whose identity is unchanged.
     fn identity(&self) -> SourceIdentity;
 
-    /// Returns whether queries search this source.
+    /// Returns whether queries are answered from this source. If not, its records are only
+    /// published to external DNS servers.
     fn answers(&self) -> bool {
         true
     }
 
-    /// Returns the lookup settings of the source's layer.
+    /// Returns the settings with which queries search the source's record table layer.
     fn local_layer(&self, layer: LayerId, network: &NetworkMonitor) -> LocalLayer;
 
-    /// Returns the lookup settings of the layer of derived names, which is searched after all
-    /// others, or `None` if there is none.
+    /// Returns the lookup settings of the record table layer for names generated from patterns,
+    /// which is searched after all others, or `None` if the source has no such layer.
     fn derived_layer(&self, _layer: LayerId, _network: &NetworkMonitor) -> Option<LocalLayer> {
         None
     }
 
-    /// Starts the source, which adds its layer. A failed start leaves nothing behind.
+    /// Starts the source, which adds its layer to the record table. A failed start leaves nothing
+    /// behind.
     fn start<'a>(&'a self, context: &'a SourceContext<'_>) -> StartFuture<'a>;
 
     /// Checks that the source can start in this environment.
@@ -65,8 +67,8 @@ pub(crate) trait SourceConfig {
         Vec::new()
     }
 
-    /// Returns a hook that counts the block's lookups in its layers. A block uses only the first
-    /// one.
+    /// Returns a hook that counts the server block's record table lookups, or `None` if the source
+    /// needs none. A block uses only the hook of its first source that has one.
     fn lookups(&self) -> Option<Arc<dyn LookupLog>> {
         None
     }
@@ -80,24 +82,29 @@ pub(crate) type StartFuture<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Sou
 pub(crate) struct SourceHandles {
     /// The loading progress of each of the source's inputs.
     pub(crate) loads: Vec<LoadProgress>,
-    /// Further conditions that queries for unknown names wait for, but startup does not.
+    /// Readiness flags, besides `loads`, that must become true before queries for unknown names are
+    /// answered. Server startup does not wait for them.
     pub(crate) awaited: Vec<watch::Receiver<bool>>,
     /// Called when queries are first routed to the source, and kept alive as long as the source.
     pub(crate) on_served: Option<Box<dyn Fn()>>,
     /// The console's access to details about the source's names.
     pub(crate) inspector: SourceInspector,
-    /// The source's desired records, if the block publishes names.
+    /// The records that the source wants written to external DNS servers; `None` unless the server
+    /// block publishes names.
     pub(crate) desired: Option<DesiredState>,
-    /// The source's input for publishers, if the block publishes all names.
+    /// The source's records as input for publishing to external DNS servers; `None` unless the
+    /// server block publishes all its names.
     pub(crate) publish_input: Option<PublishInput>,
-    /// The leader election among publishers, if the source belongs to a cluster.
+    /// The election that decides which cluster member publishes to external DNS servers; `None`
+    /// unless the source belongs to a cluster.
     pub(crate) election: Option<PublisherElection>,
 }
 
 /// The loading progress of one input of a source, such as an engine or a directive's files.
 #[derive(Clone, Debug)]
 pub(crate) struct LoadProgress {
-    /// Whether the first load is served, or has failed and been reported.
+    /// Whether the input's initial load has ended: its records are served, or its failure has been
+    /// reported.
     pub(crate) is_finished: watch::Receiver<bool>,
     /// Whether all of the input's names are served.
     pub(crate) is_complete: watch::Receiver<bool>,
@@ -112,8 +119,8 @@ impl<D: SingleSourceDirective> SourceDirective for D {
 }
 
 impl SourceHandles {
-    /// Creates the handles of a source that only reads files. `is_finished` signals that they are
-    /// served.
+    /// Creates the handles of a source that only reads files. `is_finished` signals that the
+    /// records from the files are being served.
     pub(crate) fn from_files(
         is_finished: watch::Receiver<bool>,
         inspector: SourceInspector,

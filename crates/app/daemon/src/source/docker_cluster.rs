@@ -37,11 +37,13 @@ pub(super) struct DockerClusterDirective {
 /// The configuration of a block's `docker-cluster` source.
 struct DockerSourceConfig {
     directive: Located<config::DockerCluster>,
-    /// The names that this host has as a name server of the block's zones.
+    /// The host names under which this host is a name server (NS target) of the server block's
+    /// zones.
     servers: Vec<Name>,
     /// Whether the block publishes names to external servers.
     publishes: bool,
-    /// The publishers that publish all of the block's names.
+    /// The names of the `publish` directives that write all of the server block's records to
+    /// external DNS servers.
     all_names: Vec<String>,
     families: docker::DockerMetrics,
 }
@@ -51,11 +53,13 @@ struct DockerSourceConfig {
 struct DockerSourceKey {
     /// The directive without its cluster settings.
     directive: DockerSettings,
-    /// The names that this host has as a name server of zones.
+    /// The host names under which this host is a name server (NS target) of the server block's
+    /// zones.
     servers: Vec<Name>,
     /// Whether the block publishes names to external servers.
     publishes: bool,
-    /// The publishers that publish all of the block's names.
+    /// The names of the `publish` directives that write all of the server block's records to
+    /// external DNS servers.
     all_names: Vec<String>,
     /// The identity of the cluster member that shares the source's names.
     member: Option<cluster::ClusterConfig>,
@@ -145,13 +149,14 @@ impl SourceConfig for DockerSourceConfig {
 }
 
 impl DockerSourceConfig {
-    /// Returns whether names derived from patterns can exist, on this host or on other members.
+    /// Returns whether container names generated from name patterns can exist, on this host or on
+    /// other cluster members.
     fn has_derived(&self) -> bool {
         !self.directive.docker.names.is_empty() || self.directive.cluster.enabled
     }
 
-    /// Returns the settings for derived names of the source in `layer`, or `None` if the directive
-    /// has no patterns.
+    /// Returns the settings for generating container names from the directive's name patterns, or
+    /// `None` if it has none. `layer` is the source's record table layer.
     fn derived_names(&self, layer: LayerId) -> Option<docker::DerivedNames> {
         let config::DockerCluster { docker, cluster } = &self.directive.value;
         let node = || cluster.node_name.clone();
@@ -235,7 +240,8 @@ impl DockerSourceConfig {
     }
 }
 
-/// Adds a layer to the table, connecting its feed if the names are shared with a cluster.
+/// Adds a layer to the record table, and subscribes the cluster to its records if they are shared
+/// with other members.
 async fn add_layer(
     layer: LayerId,
     is_shared: bool,

@@ -25,7 +25,8 @@ pub(super) struct HostsDirective {
 /// The configuration of a block's `hosts` source.
 struct HostsSourceConfig {
     directive: Located<files::Hosts>,
-    /// The publishers that publish all of the block's names.
+    /// The names of the `publish` directives that write all of the server block's records to
+    /// external DNS servers.
     all_names: Vec<String>,
     families: files::HostsMetrics,
 }

@@ -28,7 +28,8 @@ impl SourceIdentity {
         }
     }
 
-    /// Hashes the identity by one of its parts, so that it is found quickly among many.
+    /// Makes `part`, one of the source's settings, the hash of this identity, so that it is found
+    /// quickly in a hash map.
     pub(crate) fn hashed_by(self, part: &impl Hash) -> Self {
         let mut hasher = DefaultHasher::new();
         part.hash(&mut hasher);

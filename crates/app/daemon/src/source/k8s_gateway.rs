@@ -23,7 +23,8 @@ pub(super) struct K8sGatewayDirective(Arc<KubernetesClients>);
 /// The configuration of one `k8s_gateway` source.
 struct GatewaySourceConfig {
     directive: Located<K8sGateway>,
-    /// The publishers for which the source's names are collected.
+    /// The names of the `publish` directives that write this source's records to external DNS
+    /// servers.
     publishers: Vec<String>,
     clients: Arc<KubernetesClients>,
 }

@@ -2,7 +2,8 @@
 
 use portolan_table::LayerId;
 
-/// A round-robin allocator of layer IDs.
+/// A round-robin allocator of the IDs of record table layers, which each hold the records of one
+/// source.
 #[derive(Debug, Default)]
 pub(crate) struct LayerAllocator {
     /// The ID to try next.
@@ -10,9 +11,9 @@ pub(crate) struct LayerAllocator {
 }
 
 impl LayerAllocator {
-    /// Returns the next free ID. Each source uses two; see `derived`. IDs are allocated
-    /// round-robin so that a released one is not reused soon: a change from its last source may
-    /// still be in flight.
+    /// Returns the next free ID for a record table layer. Each source uses two IDs, the second for
+    /// names generated from patterns (see `derived`). IDs are allocated round-robin so that a
+    /// released one is not reused soon: a change from its last source may still be in flight.
     pub(crate) fn allocate(&mut self, is_free: impl Fn(LayerId) -> bool) -> LayerId {
         loop {
             let layer = LayerId(self.next);

@@ -3,8 +3,8 @@
 use ipnet::IpNet;
 use portolan_server::{ClientNetworks, HostNetworks};
 
-/// Translates `localise_queries`: the listed networks, or the host's if the list is empty. Returns
-/// `None` if the option is absent.
+/// Returns the client networks for the `localise_queries` option: the listed networks, or the
+/// host's if the list is empty. Returns `None` if the option is absent.
 pub(super) fn networks(from: Option<&Vec<IpNet>>, host: HostNetworks) -> Option<ClientNetworks> {
     Some(match &from?[..] {
         [] => ClientNetworks::Detected(host),

@@ -20,19 +20,21 @@ use super::identity::SourceIdentity;
 use super::publish_input::collecting_publishers;
 use crate::network::NetworkMonitor;
 
-/// The factory for the source of a block's `pool` directives.
+/// The factory for the record source that serves a server block's `pool` directives.
 pub(super) struct PoolDirective;
 
-/// The configuration of a block's pool source.
+/// The configuration of the record source that serves a server block's `pool` directives.
 struct PoolSourceConfig {
     pools: Vec<Arc<PoolDefinition>>,
     /// The position of the first `pool` directive.
     position: SourcePosition,
     /// The zones of the block.
     zones: Vec<Name>,
-    /// The publishers that publish all of the block's names.
+    /// The names of the `publish` directives that write all of the server block's records to
+    /// external DNS servers.
     all_names: Vec<String>,
-    /// Whether no later stage could answer for other names.
+    /// Whether no later directive in the server block could answer for names that the pools do not
+    /// have.
     is_last: bool,
 }
 

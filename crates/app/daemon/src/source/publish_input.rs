@@ -2,9 +2,9 @@
 
 use portolan_config::ServerBlock;
 
-/// Returns the publishers for which a block's names are collected: those with `names all`, or all
-/// of them if the block has `publish_only`. They are part of the sources' identity, so that no
-/// other block shares those sources.
+/// Returns the names of the `publish` directives that receive all of a server block's records:
+/// those with `names all`, or all of them if the block has `publish_only`. They are part of the
+/// sources' identity, so that no other block shares those sources.
 pub(crate) fn collecting_publishers(block: &ServerBlock) -> Vec<String> {
     block
         .publish

@@ -17,7 +17,7 @@ use super::directive::{LoadProgress, SourceConfig, SourceHandles};
 use super::identity::SourceIdentity;
 use crate::clusters::RunningMember;
 
-/// A running name source and its layer.
+/// A running source of DNS records, with the record table layer that holds them.
 pub(crate) struct RunningSource {
     /// The name of the source's directive.
     plugin: &'static str,
@@ -30,12 +30,14 @@ pub(crate) struct RunningSource {
     stop: CancellationToken,
 }
 
-/// The time after a reload during which a query that was routed before it may still run. A worker
-/// of a closing listener checks for shutdown every 100 ms.
+/// The delay before a stopped source's records are removed after a reload, because queries routed
+/// before the reload may still run. A worker of a closing listener checks for shutdown every 100
+/// ms.
 const LAYER_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 
 impl RunningSource {
-    /// Starts a source in `layer`. One of `clusters` may share its names.
+    /// Starts a source that writes its records to the record table layer `layer`. One of `clusters`
+    /// may share them with other servers.
     pub(crate) async fn start(
         config: &dyn SourceConfig,
         layer: LayerId,
@@ -83,29 +85,33 @@ impl RunningSource {
         &self.handles.loads
     }
 
-    /// Returns the conditions, besides `loads`, that queries for unknown names wait for.
+    /// Returns the readiness flags, besides `loads`, that must become true before queries for
+    /// unknown names are answered.
     pub(crate) fn awaited(&self) -> &[watch::Receiver<bool>] {
         &self.handles.awaited
     }
 
-    /// Returns the desired records to publish: the collected ones if there are any, otherwise the
-    /// source's own. `None` if the block publishes nothing.
+    /// Returns the records to publish to external DNS servers: those collected from all of the
+    /// server block's sources if there is such a collection, otherwise this source's own. Returns
+    /// `None` if the block publishes nothing.
     pub(crate) fn desired(&self) -> Option<&DesiredState> {
         let collected = self.publish_input().map(|it| &it.collected);
         collected.or(self.handles.desired.as_ref())
     }
 
-    /// Returns the source's input for publishers, if the block publishes all names.
+    /// Returns the source's records as input for publishing to external DNS servers, or `None`
+    /// unless the server block publishes all its names.
     pub(crate) fn publish_input(&self) -> Option<&PublishInput> {
         self.handles.publish_input.as_ref()
     }
 
-    /// Returns the leader election among publishers, if the source belongs to a cluster.
+    /// Returns the election that decides which cluster member publishes to external DNS servers, or
+    /// `None` unless the source belongs to a cluster.
     pub(crate) fn election(&self) -> Option<&PublisherElection> {
         self.handles.election.as_ref()
     }
 
-    /// Waits until the first load is served or has failed.
+    /// Waits until the source's initial records are served, or loading them has failed.
     pub(crate) async fn loaded(&self) {
         for load in self.loads() {
             // An error means that the task has ended, so there is nothing to wait for.
@@ -120,8 +126,8 @@ impl RunningSource {
         }
     }
 
-    /// Delays readiness until the first load, for the inputs that it depends on. Called only once
-    /// the source is served, so that a failed reload does not affect readiness.
+    /// Delays `/ready` until the source's inputs that readiness depends on have loaded. Called only
+    /// once the source is served, so that a failed reload does not affect readiness.
     pub(crate) fn gate_readiness(&self, parts: &SourceServices) {
         if let Some(handle) = self.kubernetes() {
             // The source stays ready while the API server is unreachable.
@@ -140,14 +146,15 @@ impl RunningSource {
         }
     }
 
-    /// Stops a source that was never served, and removes its layers.
+    /// Stops a source that never served queries, and removes its layers from the record table.
     pub(crate) async fn discard(self, parts: &SourceServices) {
         self.stop.cancel();
         remove(&parts.builder, self.layer).await;
     }
 
-    /// Stops a source that is no longer served. Its layers are removed only after queries routed
-    /// before the reload have finished, because those would otherwise miss its names.
+    /// Stops a source that is no longer served. Its record table layers are removed only after
+    /// queries routed before the reload have finished, because those would otherwise miss its
+    /// names.
     pub(crate) fn retire(self, parts: &SourceServices) {
         self.stop.cancel();
         let (builder, stop, layer) = (parts.builder.clone(), parts.stop.clone(), self.layer);
@@ -159,7 +166,7 @@ impl RunningSource {
     }
 }
 
-/// Removes the layers of a source.
+/// Removes a source's layers, with all their records, from the record table.
 async fn remove(builder: &BuilderHandle, layer: LayerId) {
     builder.remove_layer(layer).await;
     builder.remove_layer(derived(layer)).await;

@@ -29,7 +29,8 @@ pub(super) struct TraefikExternalsDirective {
 /// The configuration of a block's `traefik-externals` source.
 struct TraefikSourceConfig {
     directive: Located<TraefikExternals>,
-    /// The publishers that publish all of the block's names.
+    /// The names of the `publish` directives that write all of the server block's records to
+    /// external DNS servers.
     all_names: Vec<String>,
     families: TraefikMetrics,
 }

@@ -93,7 +93,8 @@ fn label_at<'a>(message: &'a [u8], at: &mut usize) -> Option<&'a [u8]> {
 /// Largest offset that a pointer holds.
 const MAX_OFFSET: u16 = 0x3fff;
 
-/// Maximum number of pointer targets, which is more than fit into a datagram.
+/// Maximum number of names remembered as targets for compression pointers, which is more than fit
+/// into a datagram.
 const MAX_TARGETS: usize = 256;
 
 #[cfg(test)]

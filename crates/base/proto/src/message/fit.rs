@@ -11,7 +11,7 @@ use super::compress::NameCompressor;
 use super::{Message, Record, Section, expand_name};
 use crate::{HEADER_LEN, Rtype};
 
-/// A summary of the records that were written within a size limit.
+/// A summary of the records that fit into a size-limited response, and whether it is truncated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FitSummary {
     /// The number of records written to each section.

@@ -9,7 +9,7 @@ use crate::{Name, Rtype};
 /// The section, owner and type that identify an address RRset.
 type AddressSetKey = (Section, Name, Rtype);
 
-/// Addresses that belong to one owner and type.
+/// The addresses of one A or AAAA RRset in a message.
 #[derive(Default)]
 struct AddressSet {
     /// The RDATA offset of each address.

@@ -47,8 +47,9 @@ fn is_qname(message: &[u8], at: usize) -> bool {
     has_question && matches!(message.get(at..), Some([0xc0, 12, ..]))
 }
 
-/// Returns whether a range of octets is unaffected by rewriting TTLs and reordering addresses, in
-/// this record and all earlier ones.
+/// Returns whether a range of message octets is safe for a compression pointer to refer to:
+/// rewriting TTLs and reordering addresses, in this record and all earlier ones, leaves it
+/// unchanged.
 fn is_stable(
     message: &[u8],
     before: &[RecordSpan],
@@ -77,8 +78,8 @@ fn is_stable(
 }
 
 /// Returns the offset just past the name at `at`, or `None` if the name is malformed or points into
-/// octets that are not stable. Each pointer must point before the labels that it terminates, which
-/// rules out loops.
+/// octets that may be rewritten, as `is_stable` decides. Each pointer must point before the labels
+/// that it terminates, which rules out loops.
 fn name_end(message: &[u8], at: usize, is_stable: impl Fn(&Range<usize>) -> bool) -> Option<usize> {
     let (mut next, mut limit, mut length) = (at, at, 0);
     let mut end = None;

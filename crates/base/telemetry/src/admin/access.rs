@@ -24,13 +24,14 @@ use super::route::{is_api, problem};
 pub struct AccessPolicy {
     /// Returns whether a client address is allowed.
     pub networks: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
-    /// Returns whether `acl` denies a client something that others may query.
+    /// Returns whether the `acl` directive denies this client any DNS query that other clients may
+    /// send.
     pub is_restricted: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
     /// Returns whether a host name refers to this server, in addition to the local names that are
     /// always accepted.
     pub names: Arc<dyn Fn(&str) -> bool + Send + Sync>,
-    /// Returns the bearer token, if configured. It grants access from anywhere, including to
-    /// actions.
+    /// Returns the bearer token, or `None` if none is configured. The token grants access from any
+    /// address, including to POST routes.
     pub token: Arc<dyn Fn() -> Option<Arc<[u8]>> + Send + Sync>,
 }
 

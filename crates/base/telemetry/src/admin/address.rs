@@ -97,7 +97,8 @@ fn open(addr: SocketAddr, share: bool) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// Returns whether an error of the dual-stack socket would also occur with an IPv4 socket.
+/// Returns whether an error from opening the dual-stack socket would also occur with an IPv4
+/// socket, so that falling back to IPv4 is pointless.
 fn is_final(error: &io::Error) -> bool {
     matches!(
         error.kind(),

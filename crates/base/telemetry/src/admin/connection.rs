@@ -41,7 +41,7 @@ pub(super) struct AcceptLoop {
     connections: JoinSet<()>,
     /// The open connections, oldest first.
     by_age: VecDeque<(AbortHandle, StreamLimiter)>,
-    /// The event stream limiter that all connections share.
+    /// The limiter on server-sent event streams, shared by all connections of the listener.
     streams: StreamLimiter,
 }
 

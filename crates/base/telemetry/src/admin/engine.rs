@@ -15,12 +15,12 @@ use super::CLOSE_GRACE;
 /// The dedicated thread and tokio runtime of the admin server.
 #[derive(Debug)]
 pub(super) struct AdminThread {
-    /// Spawns tasks on the thread.
+    /// The handle for spawning tasks on the admin server's runtime.
     pub(super) runtime: Handle,
     tasks: TaskTracker,
-    /// Ends the thread.
+    /// Stops the admin thread when cancelled.
     pub(super) stop: CancellationToken,
-    /// The thread, until it is joined.
+    /// The join handle of the admin thread, or `None` once it is joined.
     thread: Option<JoinHandle<()>>,
 }
 
@@ -51,14 +51,14 @@ impl AdminThread {
         })
     }
 
-    /// Runs `task` on the thread.
+    /// Spawns `task` on the admin server's thread.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn_on(task, &self.runtime);
     }
 }
 
 impl Drop for AdminThread {
-    /// Ends the thread, within twice [`CLOSE_GRACE`].
+    /// Stops the admin thread, waiting at most twice [`CLOSE_GRACE`].
     fn drop(&mut self) {
         self.stop.cancel();
         if let Some(thread) = self.thread.take() {

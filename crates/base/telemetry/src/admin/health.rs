@@ -26,7 +26,7 @@ const HEALTH_CHECK_FAILS: ProblemKind = ProblemKind::warning("health_check_fails
 /// The Prometheus metrics of the `/health` self-check.
 #[derive(Debug, Clone)]
 pub(super) struct HealthMetrics {
-    /// The response times.
+    /// The response times of the `/health` probes.
     duration: Histogram,
     /// The number of failed probes.
     failures: IntCounter,
@@ -41,8 +41,7 @@ pub(super) struct HealthSelfCheck {
 }
 
 impl HealthMetrics {
-    /// Creates and registers the families, which exist even when `/health` is
-    /// not served.
+    /// Creates and registers the self-check metrics, which exist even when `/health` is not served.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let opts = HistogramOpts::new(
             "coredns_health_request_duration_seconds",
@@ -69,7 +68,7 @@ impl HealthSelfCheck {
         }
     }
 
-    /// Probes until `stop`.
+    /// Probes the `/health` endpoints at regular intervals until `stop` is cancelled.
     pub(super) async fn run(self, stop: CancellationToken) {
         let mut ticks = time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -94,7 +93,7 @@ impl HealthSelfCheck {
         }
     }
 
-    /// Probes one address.
+    /// Probes the `/health` endpoint at `target` once, and records the result in the metrics.
     async fn poll(&self, target: SocketAddr) {
         let start = Instant::now();
         let outcome = time::timeout(POLL_TIMEOUT, request(target)).await;

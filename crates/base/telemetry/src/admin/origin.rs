@@ -2,10 +2,10 @@
 
 use axum::http::HeaderMap;
 
-/// Returns whether a request comes from a browser, and does not show that it is same-origin.
+/// Returns whether a request comes from a browser and has no header that proves it is same-origin.
 ///
-/// Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost. Over plain HTTP, a foreign
-/// page can suppress `Referer`, so there the lack of a matching one has to count against it.
+/// Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost. Over plain HTTP, a foreign page
+/// can suppress `Referer`, so there a request without a matching `Referer` counts as cross-origin.
 pub(super) fn is_cross_origin(fields: &HeaderMap) -> bool {
     let field = |name: &str| fields.get(name).map(|it| it.to_str().unwrap_or_default());
     if let Some(site) = field("sec-fetch-site") {

@@ -16,7 +16,7 @@ use super::EndpointKind;
 /// A route of the admin server: its path, method, access level and handler.
 #[derive(Clone, Debug)]
 pub struct AdminRoute {
-    /// The kind of endpoint that offers this route.
+    /// The kind of admin listener on which this route is served.
     pub serves: EndpointKind,
     /// The URL path. A path may have several routes, one for each method.
     pub path: &'static str,

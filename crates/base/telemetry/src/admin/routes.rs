@@ -24,8 +24,8 @@ use crate::metrics::{
 };
 use crate::readiness::{Readiness, ReadinessStatus};
 
-/// Builds the router for a listener that offers `serves`. Other paths get 404, and other
-/// methods 405.
+/// Builds the HTTP router for an admin listener that offers the endpoint kinds in `serves`. Other
+/// paths get 404, and other methods 405.
 pub(super) fn router(serves: &BTreeSet<EndpointKind>, services: &AdminServices) -> Router {
     let own = serves
         .iter()
@@ -65,7 +65,7 @@ fn builtin_route(
     }
 }
 
-/// Wraps a supplied route's handler with access control.
+/// Wraps the handler of an admin route that another component supplies with access control.
 fn supplied_route(route: &AdminRoute, policy: &AccessPolicy) -> MethodRouter {
     let (path, access) = (route.path, route.access);
     let (handler, policy) = (route.handler.clone(), policy.clone());

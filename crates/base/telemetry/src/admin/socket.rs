@@ -8,14 +8,15 @@ use std::io;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-/// The prefix of the server's abstract socket names.
+/// The prefix of the names of the server's abstract Unix sockets.
 pub const SOCKET_PREFIX: &str = "portolan/";
 
-/// Maximum number of servers with the same port in one network namespace.
+/// Maximum number of Unix socket names tried for one port, and so of servers with that port in one
+/// network namespace.
 const MAX_NAMES: u32 = 16;
 
-/// Listens on the socket named after `port`: `portolan/54`, or `portolan/54.2` if that is in use.
-/// Returns the listener and its name.
+/// Listens on the abstract Unix socket named after `port`: `portolan/54`, or `portolan/54.2` if
+/// that is in use. Returns the listener and its name.
 pub(super) fn listen(port: u16) -> io::Result<(UnixListener, String)> {
     let mut name = format!("{SOCKET_PREFIX}{port}");
     for number in 2..=MAX_NAMES + 1 {

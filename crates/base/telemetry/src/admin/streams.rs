@@ -17,12 +17,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::route::{StreamEvent, problem};
 
-/// One connection's handle to the listener-wide limit on event streams.
+/// One connection's handle to the listener-wide limit on open server-sent event streams.
 #[derive(Clone, Debug)]
 pub(super) struct StreamLimiter {
     /// The permits for streams, shared by all connections of the listener.
     permits: Arc<Semaphore>,
-    /// Whether this connection currently has a stream.
+    /// Whether this connection is currently serving a server-sent event stream.
     is_open: Arc<AtomicBool>,
     stop: CancellationToken,
 }
@@ -53,7 +53,8 @@ impl StreamLimiter {
         }
     }
 
-    /// Returns whether the connection has a stream, and is therefore long-lived.
+    /// Returns whether the connection is serving a server-sent event stream, and is therefore
+    /// long-lived.
     pub(super) fn is_open(&self) -> bool {
         self.is_open.load(Ordering::Relaxed)
     }
@@ -105,7 +106,7 @@ impl Drop for EventStream {
     }
 }
 
-/// Maximum number of open streams per listener.
+/// Maximum number of open server-sent event streams per listener.
 pub(super) const MAX_STREAMS: usize = 16;
 
 /// The interval of keep-alive comments, shorter than the idle timeout of proxies.

@@ -14,7 +14,8 @@ use super::{ConsolidateRule, ErrorConsolidator, ErrorLogLevel, ErrorLogLine, Que
 #[derive(Debug, Default)]
 pub struct ErrorReporter {
     log: ErrorConsolidator,
-    /// Wakes `run` when the next deadline may have changed.
+    /// Wakes `run` when the time at which the next summary of consolidated errors is due may have
+    /// changed.
     opened: Notify,
 }
 
@@ -27,7 +28,8 @@ impl ErrorReporter {
         }
     }
 
-    /// Logs or counts one error. May be called from any thread.
+    /// Logs a failed query, or counts it toward a later summary if a consolidation rule matches.
+    /// May be called from any thread.
     pub fn report(&self, failure: &QueryFailure<'_>) {
         let before = self.next_end();
         emit(self.log.report(failure, now()));
@@ -36,9 +38,10 @@ impl ErrorReporter {
         }
     }
 
-    /// Closes each window on time until `stop` is cancelled, then closes all of them.
+    /// Logs a summary of similar errors whenever their consolidation period ends. When `stop` is
+    /// cancelled, logs all pending summaries.
     ///
-    /// Cancel safe: open windows are kept.
+    /// Cancel safe: pending counts are kept.
     pub async fn run(&self, stop: CancellationToken) {
         loop {
             tokio::select! {
@@ -51,17 +54,18 @@ impl ErrorReporter {
         self.flush();
     }
 
-    /// Logs the summaries of all windows. Later errors are logged immediately.
+    /// Logs all pending summaries of consolidated errors. Later errors are logged immediately.
     pub fn flush(&self) {
         emit(self.log.flush());
     }
 
-    /// Returns the earliest end of an open window.
+    /// Returns the time at which the next summary of consolidated errors is due, or `None` if none
+    /// is pending.
     pub(super) fn next_end(&self) -> Option<Instant> {
         self.log.poll_timeout()
     }
 
-    /// Waits until the earliest window ends, or forever if none is open.
+    /// Waits until the next summary of consolidated errors is due, or forever if none is pending.
     async fn window_end(&self) {
         match self.next_end() {
             Some(end) => time::sleep_until(end.into()).await,

@@ -15,7 +15,7 @@ use super::value::{VALUE_BYTES, debug_text, truncate};
 
 /// A `tracing` visitor that appends an event's fields to a JSON object.
 struct JsonFieldVisitor<'a> {
-    /// The line so far, an object that is not closed yet.
+    /// The log line so far: a JSON object without its closing brace.
     line: &'a mut Vec<u8>,
     /// Whether the event had a message field.
     has_message: bool,
@@ -121,7 +121,7 @@ impl Visit for JsonFieldVisitor<'_> {
     }
 }
 
-/// Returns the name that `slog` uses for a level.
+/// Returns the name that Go's `log/slog` uses for a log level.
 fn level_name(level: Level) -> &'static str {
     match level {
         Level::ERROR => "ERROR",

@@ -66,7 +66,8 @@ impl LogQueue {
         Ok(queue)
     }
 
-    /// Queues one line, which includes its line end, or drops and counts it.
+    /// Queues one log line, which includes its line end. If the queue is full, drops the line and
+    /// counts the loss.
     pub(super) fn push(&self, line: &[u8]) {
         let mut state = self.lock();
         if state.closed || state.pending.len().saturating_add(line.len()) > QUEUE_BYTES {
@@ -100,8 +101,8 @@ impl LogQueue {
         self.dropped.clone()
     }
 
-    /// Waits for lines and swaps them for the `empty` buffer. Returns `None` once the queue is
-    /// closed and drained.
+    /// Waits for queued log lines and takes them, leaving the `empty` buffer in their place.
+    /// Returns `None` once the queue is closed and drained.
     fn take(&self, empty: Vec<u8>) -> Option<Vec<u8>> {
         let idle = |state: &mut LogQueueState| state.pending.is_empty() && !state.closed;
         let waited = self.work.wait_while(self.lock(), idle);
@@ -199,7 +200,7 @@ fn count_lines(lines: &[u8]) -> u64 {
 /// Maximum size of the queued lines in bytes. The writer may hold as much again.
 pub(super) const QUEUE_BYTES: usize = 4 << 20;
 
-/// Memory that the writer keeps between writes.
+/// The buffer capacity in bytes that the log writer keeps between writes.
 const SPARE_BYTES: usize = 64 << 10;
 
 /// The delay before retrying a write to a full non-blocking pipe.

@@ -29,7 +29,8 @@ struct ProcSnapshot {
     stat: Option<ProcStat>,
     /// The contents of `/proc/self/limits`.
     limits: String,
-    /// Traffic of the network namespace.
+    /// The bytes received and sent in the process's network namespace, or `None` if the kernel does
+    /// not provide them.
     octets: Option<TrafficBytes>,
 }
 

@@ -39,9 +39,9 @@ pub struct QueryLogEntry<'a> {
     pub duration: Duration,
     /// The kind of response, for `{/log/type}` and `{/log/class}`.
     pub response: ResponseType,
-    /// The directive that answered.
+    /// The directive that answered the query, if any.
     pub plugin: Option<&'a str>,
-    /// The upstream that answered.
+    /// The upstream server that answered, or `None` if no upstream did.
     pub upstream: Option<&'a str>,
 }
 
@@ -69,7 +69,7 @@ pub enum ResponseType {
     Delegation,
     /// SERVFAIL or NOTIMP.
     ServerError,
-    /// A notification or a transfer.
+    /// The response to a NOTIFY or a zone transfer request.
     Meta,
     /// A dynamic update.
     Update,

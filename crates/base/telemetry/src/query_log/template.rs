@@ -60,7 +60,7 @@ enum LogPlaceholder {
     ResponseType,
     /// `{/forward/upstream}`
     Upstream,
-    /// Any other `{/label}`
+    /// A metadata placeholder `{/label}` that this server does not know.
     UnknownLabel,
 }
 
@@ -93,7 +93,7 @@ impl QueryLogFormat {
         line
     }
 
-    /// Appends the parts of `format`.
+    /// Parses `format` and appends its literal and placeholder segments to this log format.
     fn append(&mut self, format: &str) {
         let mut rest = format;
         while let Some((before, from_brace)) = split_at_char(rest, '{') {

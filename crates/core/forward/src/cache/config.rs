@@ -17,9 +17,10 @@ pub struct CacheConfig {
     /// MiB for the default capacities. It is split between the stores in proportion to their
     /// capacities.
     pub max_size: Option<u64>,
-    /// The refreshing of popular entries before they expire. Default: disabled.
+    /// The settings for refreshing popular entries before they expire. `None`, the default,
+    /// disables prefetching.
     pub prefetch: Option<PrefetchConfig>,
-    /// The serving of expired entries. Default: disabled.
+    /// The settings for serving expired entries. With `None`, the default, they are never served.
     pub serve_stale: Option<ServeStaleConfig>,
     /// The time for which SERVFAIL is cached, up to 5 min; 0 disables it. Default: 5 s.
     pub servfail: Duration,
@@ -98,11 +99,12 @@ pub enum StaleMode {
 /// The label values of a cache's metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CacheLabels {
-    /// The server, such as `dns://:54`.
+    /// The value of the `server` metric label: the listen address, such as `dns://:54`.
     pub server: String,
-    /// The zones, joined by commas.
+    /// The value of the `zones` metric label: the zone names, joined by commas.
     pub zones: String,
-    /// The view's name, or an empty string.
+    /// The value of the `view` metric label: the name of the server block's view, or an empty
+    /// string.
     pub view: String,
 }
 

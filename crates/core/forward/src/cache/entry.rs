@@ -21,14 +21,16 @@ pub(crate) struct CacheEntry {
     /// The time for which the response is fresh, counted from `stored`.
     lifetime: Duration,
     usage: Mutex<EntryUsage>,
-    /// The entry's memory accounting, set when it is inserted.
+    /// The guard that counts the entry's memory use while the entry exists. `None` until it is
+    /// inserted into the cache.
     memory: Option<EntryMemoryGuard>,
 }
 
 /// The hit statistics and refresh state of a cache entry.
 #[derive(Debug, Default)]
 struct EntryUsage {
-    /// The number of hits since the last long gap.
+    /// The number of cache hits since the last gap between hits that exceeded the prefetch
+    /// `duration`.
     hits: u32,
     last_hit: Option<Instant>,
     /// Whether the entry is being refreshed.
@@ -123,7 +125,8 @@ impl CacheEntry {
         usage.hits >= prefetch.amount && u64::from(remaining) <= share.div_ceil(100).max(1)
     }
 
-    /// Takes over the popularity of the entry that this one replaces.
+    /// Copies the hit statistics from the older cache entry that this one replaces, so that it
+    /// stays eligible for prefetching.
     pub(crate) fn inherit(&self, before: &Self) {
         let (hits, last_hit) = {
             let mut before = before.usage();

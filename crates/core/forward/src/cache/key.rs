@@ -20,7 +20,7 @@ pub(crate) struct CacheKey {
     with_options: Option<Box<[u8]>>,
 }
 
-/// The flag that marks a key with options.
+/// The bit in a cache key's flags octet that marks a key that includes EDNS options.
 const HAS_OPTIONS: u8 = 4;
 
 impl CacheKey {

@@ -43,8 +43,8 @@ pub(crate) fn kind(message: &Message, question: &Question, epoch: u32) -> Option
     }
 }
 
-/// Returns whether a response replaces an older one. Codes other than NOERROR and NXDOMAIN count as
-/// a failed refresh (RFC 8767 §4).
+/// Returns whether a response may replace an older one in the cache. Codes other than NOERROR and
+/// NXDOMAIN count as a failed refresh (RFC 8767 §4).
 pub(super) fn is_refresh(message: &Message) -> bool {
     matches!(message.rcode(), Rcode::NOERROR | Rcode::NXDOMAIN)
 }

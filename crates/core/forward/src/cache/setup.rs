@@ -31,28 +31,28 @@ pub const FORM: DirectiveForm = DirectiveForm::new("cache [TTL] [ZONES...]")
         PropertyForm::flag("flush_on_reload"),
     ]);
 
-/// The TOML keys of `success`.
+/// The TOML keys for the arguments of the cache's `success` property.
 const SUCCESS_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
     ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "3600")),
     ArgumentForm::word("min-ttl"),
 ];
 
-/// The TOML keys of `denial`.
+/// The TOML keys for the arguments of the cache's `denial` property.
 const DENIAL_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("capacity").or(ArgumentFallback::Default("9984")),
     ArgumentForm::word("ttl").or(ArgumentFallback::Argument("ttl", "1800")),
     ArgumentForm::word("min-ttl"),
 ];
 
-/// The TOML keys of `prefetch`.
+/// The TOML keys for the arguments of the cache's `prefetch` property.
 const PREFETCH_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("amount").or(ArgumentFallback::Default("")),
     ArgumentForm::word("duration").or(ArgumentFallback::Default("1m")),
     ArgumentForm::word("percentage"),
 ];
 
-/// The TOML keys of `serve_stale`.
+/// The TOML keys for the arguments of the cache's `serve_stale` property.
 const SERVE_STALE_PARTS: &[ArgumentForm] = &[
     ArgumentForm::word("duration").or(ArgumentFallback::Default("1h")),
     ArgumentForm::word("refresh").or(ArgumentFallback::Default("immediate")),
@@ -191,7 +191,7 @@ fn read_property(
     Ok(())
 }
 
-/// Parses `CAPACITY [TTL] [MINTTL]`.
+/// Parses the arguments of the `success` or `denial` property: `CAPACITY [TTL] [MINTTL]`.
 fn read_store(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -214,7 +214,7 @@ fn read_store(
     Ok(store)
 }
 
-/// Parses `SIZE`.
+/// Parses the argument of the `max_size` property, and returns the size in octets.
 fn read_max_size(words: &mut ArgumentCursor<'_>) -> Result<u64, ConfigError> {
     let size = words.size()?;
     if size < MIN_SIZE {
@@ -309,7 +309,7 @@ fn read_serve_stale(
     Ok(Some(stale).filter(|stale| !stale.duration.is_zero()))
 }
 
-/// Parses `prefer_positive`, in any case, as CoreDNS does.
+/// Parses the keyword `prefer_positive`, ignoring letter case as CoreDNS does.
 fn read_policy(words: &mut ArgumentCursor<'_>) -> Result<(), ConfigError> {
     let token = words.expect()?;
     if !token.text.eq_ignore_ascii_case("prefer_positive") {

@@ -59,7 +59,7 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Returns the time to block if nothing arrives.
+    /// Returns how long `poll(2)` may block if no datagram arrives.
     fn timeout(&self) -> PollTimeout {
         let now = Instant::now();
         let due = self.upstreams.iter().filter_map(|state| state.sent.front());
@@ -78,7 +78,8 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Adds a socket with a pending query to the epoll, or hands the query over if that fails.
+    /// Adds a socket with a pending query to the epoll set. If that fails, passes the query to
+    /// `each` so that an async task can continue it.
     fn watch(&mut self, key: usize, each: &mut impl FnMut(T, InlineOutcome)) {
         let Some(socket) = self.sockets.get_mut(key) else {
             return;
@@ -93,12 +94,14 @@ impl<T: InlineRequest> InlineForwarder<T> {
         }
     }
 
-    /// Removes the unwatched query at position `skip` from an upstream's queue.
+    /// Removes the query at position `skip` from an upstream's queue of queries whose sockets are
+    /// not in the epoll set.
     fn take_unwatched(&mut self, index: usize, skip: usize) -> Option<SentQueryRef> {
         self.upstreams.get_mut(index)?.unwatched.remove(skip)
     }
 
-    /// Reads an upstream's unwatched sockets in order, until several in a row are empty.
+    /// Reads those sockets of an upstream that are not in the epoll set, in order, until several in
+    /// a row are empty.
     fn read_unwatched(
         &mut self,
         index: usize,
@@ -165,7 +168,8 @@ fn socket_key(event: &EpollEvent) -> usize {
 /// The time without a response after which a socket is added to the epoll.
 const WATCH_DELAY: Duration = Duration::from_millis(2);
 
-/// The number of empty sockets per upstream after which the rest are left for the next poll.
+/// The number of reads that find no datagram after which an upstream's remaining sockets are left
+/// for the next poll.
 const MAX_EMPTY_READS: usize = 4;
 
 /// The number of consecutive non-blocking calls to [`InlineForwarder::poll`] after which sockets

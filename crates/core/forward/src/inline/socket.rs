@@ -6,15 +6,16 @@ use tokio::time::Instant;
 use crate::upstream::udp::idle::ReusableSocket;
 use crate::upstream::udp::pool::ConnectedSocket;
 
-/// A connected UDP socket of an inline forwarder. There are so many that each has left the CPU
-/// cache by the time it is reused, so it is aligned to occupy exactly one cache line.
+/// A connected UDP socket over which a worker thread queries an upstream. There are so many that
+/// each has left the CPU cache by the time it is reused, so it is aligned to occupy exactly one
+/// cache line.
 #[derive(Debug)]
 #[repr(align(64))]
 pub(super) struct InlineSocket {
     pub(super) connected: ConnectedSocket,
     /// A serial number that distinguishes this socket from earlier ones with the same slab key.
     pub(super) number: u64,
-    /// The slab key of the query that is pending on the socket.
+    /// The slab key of the query that is pending on the socket, or `None` if the socket is idle.
     pub(super) pending: Option<usize>,
     /// Whether the socket is in the epoll set.
     pub(super) is_watched: bool,

@@ -11,17 +11,18 @@ use crate::metrics::LocalUpstreamMetrics;
 use crate::upstream::Upstream;
 use crate::upstream::udp::idle::IdleSockets;
 
-/// An inline forwarder's idle sockets and pending queries for one upstream.
+/// A UDP worker thread's idle sockets and pending queries for one upstream.
 #[derive(Debug)]
 pub(super) struct InlineUpstream {
     pub(super) upstream: Arc<Upstream>,
     /// The idle sockets, some of which will be reused.
     pub(super) idle: IdleSockets<IdleSocketRef>,
-    /// The upstream's socket invalidation count when it was last checked.
+    /// The last seen value of the upstream's count of socket invalidations. A change means that the
+    /// open sockets must not be reused.
     pub(super) invalidations: u64,
-    /// The queries in the order of sending, some of which may be answered already. A query that is
-    /// late before earlier ones is handed over with them, since deadlines for one upstream differ
-    /// little.
+    /// The queries in the order of sending, some of which may be answered already. A query that
+    /// times out before earlier ones moves to an async task only when they do, since deadlines for
+    /// one upstream differ little.
     pub(super) sent: VecDeque<SentQueryRef>,
     /// The subset of `sent` whose sockets are not in the epoll set, in order.
     pub(super) unwatched: VecDeque<SentQueryRef>,
@@ -29,7 +30,7 @@ pub(super) struct InlineUpstream {
     pub(super) tally: LocalUpstreamMetrics,
 }
 
-/// A reference to a query that an inline forwarder has sent, with its deadline.
+/// A reference to a query that a UDP worker thread has sent upstream, with its deadline.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SentQueryRef {
     pub(super) key: usize,

@@ -14,9 +14,9 @@ pub(super) struct CacheFamilies {
     evictions: IntCounterVec,
     requests: IntCounterVec,
     misses: IntCounterVec,
-    /// Refreshes before expiry.
+    /// The number of cache entries that were refreshed before they expired.
     prefetches: IntCounterVec,
-    /// Responses not cached because they answer another question.
+    /// The number of responses that were not cached because their question did not match the query.
     drops: IntCounterVec,
     /// Answers from expired entries.
     stale: IntCounterVec,
@@ -31,9 +31,9 @@ pub(crate) struct CacheMetrics {
     pub(crate) denial: StoreMetrics,
     pub(crate) requests: IntCounter,
     pub(crate) misses: IntCounter,
-    /// Refreshes before expiry.
+    /// The number of cache entries that were refreshed before they expired.
     pub(crate) prefetches: IntCounter,
-    /// Responses that answer another question.
+    /// The number of responses that were not cached because their question did not match the query.
     pub(crate) drops: IntCounter,
     /// Answers from expired entries.
     pub(crate) stale: IntCounter,

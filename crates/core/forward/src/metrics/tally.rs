@@ -8,7 +8,7 @@ use prometheus::{Histogram, IntCounter};
 
 use super::UpstreamMetrics;
 
-/// An inline forwarder's thread-local counts for one upstream. They save each query a dozen writes
+/// A UDP worker's thread-local metric counts for one upstream. They save each query a dozen writes
 /// to memory that other threads contend for.
 #[derive(Debug)]
 pub(crate) struct LocalUpstreamMetrics {
@@ -20,11 +20,11 @@ pub(crate) struct LocalUpstreamMetrics {
     answers: Vec<(Rcode, LocalAnswerMetrics)>,
 }
 
-/// An inline forwarder's thread-local counts for one upstream and response code.
+/// A UDP worker's thread-local metric counts for one upstream and response code.
 #[derive(Debug)]
 struct LocalAnswerMetrics {
     responses: LocalIntCounter,
-    /// Response times, under the current and the legacy name.
+    /// The histograms of response times, under the current and the legacy metric name.
     durations: [LocalHistogram; 2],
 }
 
@@ -82,7 +82,7 @@ impl LocalUpstreamMetrics {
         self.answers.get(index).map(|(_, tally)| tally)
     }
 
-    /// Adds the counts to the metrics.
+    /// Adds the thread-local counts to the shared Prometheus metrics.
     pub(crate) fn flush(&self) {
         self.requests.flush();
         for counter in &self.datagrams {

@@ -39,12 +39,14 @@ pub(super) struct UpstreamFetcher {
 pub(super) struct LateAnswerSink {
     fetcher: Arc<UpstreamFetcher>,
     question: Arc<Question>,
-    /// The cache's generation when the query was sent.
+    /// The cache's flush generation when the query was sent. The answer is not cached if the cache
+    /// has been flushed since.
     generation: u64,
 }
 
 impl UpstreamFetcher {
-    /// Returns the first stanza at or after index `from` that matches `qname`, with its index.
+    /// Returns the first `forward` directive at or after index `from` that matches `qname`, with
+    /// its index.
     pub(super) fn matching_stanza(
         &self,
         qname: &Qname,
@@ -140,8 +142,8 @@ impl UpstreamFetcher {
         self.in_flight.join(question, loop_check_delay, start).await
     }
 
-    /// Returns the age at which an in-flight query is checked for a forwarding loop, given that
-    /// `origin` sends the same query.
+    /// Returns the age at which an in-flight query is checked for a forwarding loop, after an
+    /// identical query has arrived from `origin`.
     fn loop_check_delay(&self, question: &Question, origin: Option<QueryOrigin>) -> Duration {
         let Some(origin) = origin else {
             return CLIENT_CHECK_DELAY;
@@ -255,8 +257,9 @@ impl UpstreamFetcher {
         std::future::pending::<()>().await;
     }
 
-    /// Queries the first stanza that matches the name, and then those that it falls through to.
-    /// `generation` is the cache's generation at the start.
+    /// Queries the upstreams of the first `forward` directive that matches the name, and then of
+    /// the directives that the query falls through to. `generation` is the cache's flush generation
+    /// at the start.
     async fn query_stanzas(
         self: &Arc<Self>,
         question: &Arc<Question>,
@@ -282,8 +285,8 @@ impl UpstreamFetcher {
 }
 
 impl LateAnswerSink {
-    /// Creates the sink for a query that started in `generation` of the cache. Returns `None` if
-    /// there is no cache.
+    /// Creates the handler for late answers to a query that started in the cache's flush
+    /// `generation`. Returns `None` if there is no cache.
     pub(super) fn new(
         fetcher: &Arc<UpstreamFetcher>,
         question: &Arc<Question>,

@@ -40,8 +40,8 @@ pub(crate) struct InFlightQueries {
     table: Mutex<InFlightTable>,
 }
 
-/// The locked state of [`InFlightQueries`]. An [`FetchFuture`] must not be dropped while the lock
-/// is held, because dropping its last clone removes the entry.
+/// The locked state of [`InFlightQueries`]. A [`FetchFuture`] must not be dropped while the lock is
+/// held, because dropping its last clone removes the entry.
 #[derive(Default)]
 struct InFlightTable {
     /// The serial number of the latest entry.
@@ -72,18 +72,19 @@ enum QueryDriver {
         /// Fires when the query should be checked for a forwarding loop.
         timer: Arc<LoopCheckTimer>,
     },
-    /// An inline forwarder.
+    /// A UDP worker thread, which sent the query itself without an async task.
     Inline {
         /// The time at which the query was sent.
         since: Instant,
-        /// The callers that have joined the query since, if any.
+        /// The callers with an identical query that wait for this one's answer, if any.
         followers: Option<Box<InlineFollowers>>,
     },
 }
 
-/// The callers waiting for the answer to a query that an inline forwarder has sent.
+/// The callers waiting for the answer to an identical query that a UDP worker thread has already
+/// sent upstream.
 struct InlineFollowers {
-    /// One channel per caller.
+    /// One channel per waiting caller, on which the result is sent.
     senders: Vec<oneshot::Sender<FetchResult>>,
     /// Fires when the query should be checked for a forwarding loop.
     timer: LoopCheckTimer,
@@ -93,7 +94,7 @@ struct InlineFollowers {
 enum JoinedQuery {
     /// The shared future of the query.
     Shared(Shared<FetchFuture>),
-    /// The channel on which an inline forwarder sends the result.
+    /// The channel on which the UDP worker thread that forwarded the query sends the result.
     Inline(oneshot::Receiver<FetchResult>),
 }
 
@@ -145,8 +146,8 @@ impl InFlightQueries {
         future.await
     }
 
-    /// Registers a query that an inline forwarder sends. Returns `None` if an identical one is
-    /// already in flight.
+    /// Registers a query that a UDP worker thread sends upstream itself. Returns `None` if an
+    /// identical one is already in flight.
     pub(crate) fn begin_inline(
         self: &Arc<Self>,
         question: &Question,
@@ -298,7 +299,7 @@ impl InFlightEntry {
 }
 
 impl InlineFollowers {
-    /// Creates an empty list for a query that was sent at `since`.
+    /// Creates an empty list of waiting callers for a query that was sent at `since`.
     fn since(since: Instant) -> Box<Self> {
         Box::new(Self {
             senders: Vec::new(),
@@ -321,8 +322,9 @@ impl InFlightGuard {
         }
     }
 
-    /// Converts an inline query into a shared future, created by `start`, that its followers can
-    /// join. If another caller has since started the same query, the future runs on its own.
+    /// Converts a query that a UDP worker thread sent into a shared future, created by `start`,
+    /// that the waiting callers can join. If another caller has since started the same query, the
+    /// future runs on its own.
     pub(crate) async fn hand_over<A>(
         mut self,
         start: impl FnOnce(Arc<LoopCheckTimer>) -> A,

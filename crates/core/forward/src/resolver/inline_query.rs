@@ -13,37 +13,38 @@ use crate::stanza::FirstAttempt;
 use crate::upstream::udp::StartedExchange;
 use crate::{ForwardAnswer, ForwardError, ForwardStanza, Question, question};
 
-/// The resolver's state for a query that an inline forwarder sends. The forwarder itself holds the
-/// question.
+/// The resolver's state for a query that a UDP worker thread sends upstream itself. The worker's
+/// `InlineForwarder` holds the question.
 #[derive(Debug)]
 pub(crate) struct InlineQuery {
-    /// Caches the answer, or continues the query after a handover.
+    /// The resolver's shared part, which caches the answer, or continues the query if it moves to
+    /// an async task.
     pub(super) fetcher: Arc<UpstreamFetcher>,
     /// Removes the query from the in-flight table.
     pub(super) guard: InFlightGuard,
-    /// The first attempt, which names the upstream.
+    /// The first attempt to send the query, including the chosen upstream.
     pub(crate) first: FirstAttempt,
-    /// The cache's generation when the query was sent, or `None` without a cache.
+    /// The cache's flush generation when the query was sent, or `None` without a cache.
     pub(super) generation: Option<u64>,
 }
 
-/// A query that an [`crate::InlineForwarder`] has handed over to the query runtime, because its
+/// A query that an [`crate::InlineForwarder`] has left for an async task to finish, because its
 /// response was late or was not a final answer.
 #[derive(Debug)]
 pub struct UnfinishedQuery {
     question: Arc<Question>,
     inline_query: InlineQuery,
-    /// The exchange that the inline forwarder started.
+    /// The UDP exchange with the upstream that the worker thread started.
     exchange: Box<StartedExchange>,
 }
 
-/// An inline forwarder's classification of a received datagram.
+/// A UDP worker thread's classification of a datagram received from an upstream.
 pub(crate) enum InlineVerdict {
     /// A final answer to the query.
     Answer(Message),
     /// A datagram that does not match the query or cannot be parsed.
     Stray,
-    /// A response that the query runtime has to handle.
+    /// A response that is not a final answer, so that an async task has to continue the query.
     Other,
 }
 
@@ -69,7 +70,7 @@ impl InlineQuery {
     }
 
     /// Handles the answer that arrived after `elapsed`: updates the upstream's statistics, caches
-    /// the answer and passes it to the followers.
+    /// the answer and passes it to the callers waiting with identical queries.
     pub(crate) fn answered(
         self,
         question: impl FnOnce() -> Option<Question>,
@@ -95,7 +96,7 @@ impl InlineQuery {
         answer
     }
 
-    /// Hands the query over to the query runtime.
+    /// Converts this into an `UnfinishedQuery`, which an async task can continue.
     pub(crate) fn hand_over(
         self,
         question: Question,

@@ -33,27 +33,32 @@ use tokio::time::{Instant, timeout_at};
 use crate::Question;
 use crate::upstream::Upstream;
 
-/// The age at which a query is checked for a loop if an upstream sends the same query.
+/// The age at which an in-flight query is checked for a forwarding loop if an identical query
+/// arrives from an upstream.
 pub(crate) const UPSTREAM_CHECK_DELAY: Duration = Duration::from_millis(250);
 
-/// The age at which a query is checked for a loop if any other host sends the same query, as
-/// happens in a loop through a server with many addresses. Few answers take this long, and it
-/// leaves time for a marker to return.
+/// The age at which an in-flight query is checked for a forwarding loop if an identical query
+/// arrives from a host that is not an upstream, as happens in a loop through a server with many
+/// addresses. Few answers take this long, and it leaves time for a loop detection query to return.
 pub(crate) const CLIENT_CHECK_DELAY: Duration = Duration::from_millis(1500);
 
-/// The time to wait for a marker to return, which is about the time that the query itself has left.
+/// The time to wait for a loop detection query (marker) to come back to this server, which is about
+/// the time that the client's query has left.
 const MARKER_TIMEOUT: Duration = Duration::from_millis(2500);
 
-/// The time to wait for the other upstreams once a marker has returned.
+/// The time to wait for the other upstreams once a loop detection query (marker) has come back to
+/// this server.
 const OTHER_UPSTREAMS_TIMEOUT: Duration = Duration::from_millis(1000);
 
 /// The time for which a query that has looped is not forwarded. It outlasts the attempts in flight.
 const HOLD_TIME: Duration = Duration::from_secs(5);
 
-/// Maximum number of held queries. Beyond it, a query is checked again each time.
+/// Maximum number of queries that are blocked because they have looped. Further queries are checked
+/// for a loop each time.
 const MAX_HELD: usize = 1024;
 
-/// The length of a marker's label: a random number and its keyed hash, both in hexadecimal.
+/// The length of the label that marks a loop detection query: a random number and its keyed hash,
+/// both in hexadecimal.
 const LABEL_LENGTH: usize = 32;
 
 /// Detects forwarding loops by sending marker queries, and blocks queries that have looped. Clones
@@ -65,13 +70,13 @@ pub(crate) struct LoopDetector {
 
 #[derive(Debug, Default)]
 struct LoopDetectorState {
-    /// The key of the hash in the labels of markers.
+    /// The key of the hash in the labels that mark loop detection queries.
     key: RandomState,
     /// Whether `held` has entries. It is usually empty, and then its lock is not taken.
     is_holding: AtomicBool,
     /// The queries that have looped, and when each may be forwarded again.
     held: Mutex<HeldQueries>,
-    /// The outstanding markers.
+    /// The loop detection queries (markers) that are outstanding.
     sent: Mutex<PendingMarkers>,
 }
 
@@ -84,7 +89,8 @@ pub struct QueryOrigin {
     pub local: IpAddr,
 }
 
-/// The outstanding markers by wire-form name, each with the notifier of its check.
+/// The outstanding loop detection queries by wire-form name, each with the notifier that wakes its
+/// loop check.
 type PendingMarkers = HashMap<Box<[u8]>, Arc<Notify>>;
 
 type HeldQueries = HashMap<(Box<[u8]>, Rtype), Instant>;
@@ -94,12 +100,13 @@ type HeldQueries = HashMap<(Box<[u8]>, Rtype), Instant>;
 struct LoopMarker {
     loops: LoopDetector,
     name: Name,
-    /// Notified when the marker comes back.
+    /// Notified when a query for the marker name comes back to this server.
     returned: Arc<Notify>,
 }
 
 impl LoopDetector {
-    /// Creates a marker directly below `qname`, or below an ancestor if the name would be too long.
+    /// Creates a unique name for loop detection directly below `qname`, or below an ancestor if the
+    /// name would be too long.
     fn new_marker(&self, qname: &Qname, nonce: u64) -> Option<LoopMarker> {
         let name = prepend_label(qname.as_wire(), &self.label(nonce))?;
         let returned = Arc::new(Notify::new());
@@ -112,8 +119,8 @@ impl LoopDetector {
         })
     }
 
-    /// Sends a marker query to each upstream. Returns `true` if a marker comes back and no upstream
-    /// answers its own.
+    /// Checks for a forwarding loop by querying each upstream for a unique marker name. Returns
+    /// `true` if such a query comes back to this server and no upstream answers the one sent to it.
     pub(super) async fn detect(&self, upstreams: &[Arc<Upstream>], question: &Question) -> bool {
         let started = Instant::now();
         let deadline = started + MARKER_TIMEOUT;
@@ -150,8 +157,8 @@ impl LoopDetector {
         found
     }
 
-    /// Returns whether a query must not be forwarded, because it is for a marker or has just
-    /// looped. Notifies the check that waits for the marker.
+    /// Returns whether a query must not be forwarded, because it is one of this server's loop
+    /// detection queries or has just looped. Notifies the loop check that waits for it.
     pub(crate) fn intercepts(&self, question: &Question, now: Instant) -> bool {
         if !self.is_marker(&question.qname) {
             return self.is_held(question, now);
@@ -236,7 +243,8 @@ impl Drop for LoopMarker {
     }
 }
 
-/// The type is part of the key, because an upstream may send only some types of a name back.
+/// Returns the key under which a looped query is blocked: its name and type. The type is included
+/// because an upstream may send only some query types back to this server.
 fn held_key(question: &Question) -> (Box<[u8]>, Rtype) {
     (question.qname.as_wire().into(), question.qtype)
 }

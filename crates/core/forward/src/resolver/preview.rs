@@ -7,17 +7,17 @@ use super::loops::LoopDetector;
 use super::{Resolver, UpstreamFetcher};
 use crate::{PeekedAnswer, Question, UpstreamStatus};
 
-/// The stanza and upstreams that a query would be forwarded to right now.
+/// The `forward` directive and upstreams that would handle a query right now.
 #[derive(Clone, Debug)]
 pub struct ForwardPreview {
-    /// The index of the matching stanza.
+    /// The index of the matching `forward` directive in its server block.
     pub stanza: usize,
     /// The stanza's upstreams, in the order in which they would be tried.
     pub upstreams: Vec<UpstreamStatus>,
 }
 
 impl Resolver {
-    /// Returns a resolver with the same stanzas that neither reads nor writes a cache.
+    /// Returns a resolver with the same `forward` directives that neither reads nor writes a cache.
     #[must_use]
     pub fn without_cache(&self) -> Self {
         Self {
@@ -36,7 +36,8 @@ impl Resolver {
         self.fetcher.cache.as_ref()?.peek(question, now)
     }
 
-    /// Returns the upstreams that would be tried now, or `None` if no stanza matches the name.
+    /// Returns the upstreams that would be tried now, or `None` if no `forward` directive matches
+    /// the name.
     pub fn preview(&self, question: &Question) -> Option<ForwardPreview> {
         let (stanza, forward) = self.fetcher.matching_stanza(&question.qname, 0)?;
         Some(ForwardPreview {

@@ -18,16 +18,18 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The number of queries that earn one hedge, which allows a rate of 5 %.
+/// The number of queries that earn the budget for one hedged query (a copy sent to another
+/// upstream), which allows a rate of 5 %.
 const QUERIES_PER_HEDGE: i32 = 20;
 
-/// Maximum number of hedges that can be saved up.
+/// Maximum number of hedged queries that the token bucket can save up for.
 const MAX_SAVED: i32 = 10;
 
-/// Maximum number of hedges that can be owed.
+/// Maximum number of hedged queries by which the token bucket can be overdrawn.
 const MAX_OWED: i32 = 100;
 
-/// The time after a query was answered at which its slow attempt is considered lost.
+/// The time for which a slow attempt may continue after another has answered the query, before it
+/// is considered lost.
 pub(crate) const LOSS_GRACE: Duration = Duration::from_millis(250);
 
 /// Maximum number of queries whose slow attempts continue in the background.
@@ -36,7 +38,8 @@ const MAX_BACKGROUND: usize = 256;
 /// A token bucket that limits the share of a stanza's queries that are hedged.
 #[derive(Debug)]
 pub(crate) struct HedgeBudget {
-    /// The balance, in units of one query's credit. It is negative if hedges are owed.
+    /// The balance of the token bucket, to which each query adds 1. It is negative if more queries
+    /// were hedged than the budget allows.
     saved: AtomicI32,
     /// One permit for each query whose slow attempts continue in the background.
     background: Arc<Semaphore>,
@@ -50,7 +53,7 @@ impl HedgeBudget {
         }
     }
 
-    /// Credits one query.
+    /// Adds one query's credit to the hedge budget.
     pub(crate) fn count_query(&self) {
         self.change(1);
     }
@@ -60,7 +63,7 @@ impl HedgeBudget {
         self.saved.load(Ordering::Relaxed) >= QUERIES_PER_HEDGE
     }
 
-    /// Charges one hedge.
+    /// Deducts the cost of one hedged query from the budget.
     pub(crate) fn spend(&self) {
         self.change(-QUERIES_PER_HEDGE);
     }

@@ -17,7 +17,7 @@ use crate::upstream::udp::UdpOptions;
 use crate::upstream::udp::pool::UdpSocketPool;
 use crate::upstream::{Upstream, udp};
 
-/// The timeout for one server.
+/// The timeout for looking up an upstream's host name at one server.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The servers that can be queried for a host name, besides the system's resolver.
@@ -25,8 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct BootstrapServers {
     /// The servers of the `resolver` property, which are queried in order.
     pub(crate) resolver: Vec<SocketAddr>,
-    /// The upstreams of each stanza that forwards the name. Those of one stanza are queried
-    /// together.
+    /// The upstreams of each `forward` directive that matches the host name. Those of one directive
+    /// are queried together.
     pub(crate) upstreams: Vec<Vec<Arc<Upstream>>>,
 }
 
@@ -77,7 +77,8 @@ async fn query_upstream(upstream: &Upstream, name: &Name) -> Result<Vec<IpAddr>,
     combine(upstream.target().addr, v4, v6)
 }
 
-/// Queries one server for the addresses of both families. One family is enough.
+/// Queries one server for the IPv4 and IPv6 addresses of `name`. Succeeds if either lookup yields
+/// an address.
 async fn query_server(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, String> {
     let deadline = Instant::now() + TIMEOUT;
     let link = UpstreamEndpoints {
@@ -100,7 +101,7 @@ async fn query_server(server: SocketAddr, name: &Name) -> Result<Vec<IpAddr>, St
     combine(server, v4.map(|it| it.message), v6.map(|it| it.message))
 }
 
-/// Returns the addresses in the responses for both families, or why there are none.
+/// Returns the addresses in the A and AAAA responses, or the reason why there are none.
 fn combine(
     server: SocketAddr,
     v4: Result<Message, ExchangeError>,

@@ -34,7 +34,8 @@ pub struct UnstartedStanza {
     pub(super) origins: Vec<UpstreamSource>,
 }
 
-/// The stanzas of a configuration, indexed for the reload that replaces them.
+/// The `forward` directives of the running configuration, indexed so that their replacements can
+/// inherit state on reload.
 #[derive(Debug, Default)]
 pub struct PreviousStanzas {
     by_scope: BTreeMap<Vec<Name>, Vec<Arc<ForwardStanza>>>,

@@ -20,24 +20,25 @@ use crate::problems::{
 };
 use crate::upstream::Upstream;
 
-/// The time between two inspections while something fails.
+/// The time between two checks for upstream problems while something is failing.
 const INTERVAL: Duration = Duration::from_millis(400);
 
-/// Maximum number of zones per stanza for which `no_upstream` is raised.
+/// Maximum number of zones per `forward` directive for which the `no_upstream` problem is reported.
 const MAX_ZONES: usize = 16;
 
 struct ProblemMonitor {
     reporter: ProblemReporter,
     zones: Vec<Name>,
-    /// The upstreams that failed at the last inspection. One lost packet is not reported.
+    /// The upstreams that were failing at the last check. They are remembered so that a single lost
+    /// packet is not reported.
     suspects: BTreeSet<String>,
     /// The upstreams that are reported as failing.
     down: BTreeSet<String>,
-    /// The number of queries that the stanza had forwarded at the last inspection.
+    /// The number of queries that had been forwarded at the last check for problems.
     forwarded: usize,
 }
 
-/// Reports the problems of a stanza until it is dropped.
+/// Reports the problems of a `forward` directive until that directive is dropped.
 pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: Arc<Notify>) {
     let mut monitor = ProblemMonitor {
         reporter: ProblemReporter::new(),
@@ -62,7 +63,8 @@ pub(super) async fn run(forward: Weak<ForwardStanza>, zones: Vec<Name>, wakeup: 
 }
 
 impl ProblemMonitor {
-    /// Updates the problems, and returns whether they can change without a new failure.
+    /// Raises and clears the problem reports about the upstreams. Returns whether they can change
+    /// without a new failure, and so must be checked again.
     fn inspect(
         &mut self,
         stanza: &ForwardStanza,
@@ -173,7 +175,8 @@ impl ProblemMonitor {
         self.reporter.retain(problems::NO_SOCKETS, is_in_use);
     }
 
-    /// Returns whether all clients are refused.
+    /// Raises or clears the problem reports about refused clients. Returns whether all clients are
+    /// refused.
     fn report_refusals(&mut self, stanza: &ForwardStanza, now: Instant) -> bool {
         let forwarded = stanza.turn.load(Ordering::Relaxed);
         let verdict = {

@@ -46,7 +46,8 @@ pub(crate) struct UpstreamHost {
     backoff: Backoff,
 }
 
-/// The addresses that a host name or a file has yielded, kept so that a reload can inherit them.
+/// The upstream addresses that a host name or a resolv.conf file has yielded, kept so that a reload
+/// can inherit them.
 #[derive(Debug)]
 pub(crate) enum SourceAddresses {
     /// A host name and the addresses that it resolved to.
@@ -58,10 +59,12 @@ pub(crate) enum SourceAddresses {
 /// The interval at which the host names of upstreams are resolved.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The initial delay before a source without an address is tried again.
+/// The initial delay before retrying an upstream host name or resolv.conf file that yields no
+/// address.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// The maximum delay before a source without an address is tried again.
+/// The maximum delay before retrying an upstream host name or resolv.conf file that yields no
+/// address.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 impl UpstreamSource {
@@ -87,8 +90,8 @@ impl UpstreamSource {
         }
     }
 
-    /// Returns when the source should be checked next, if that may be sooner than the regular
-    /// interval.
+    /// Returns when the host name or file should be checked next, or `None` if the regular interval
+    /// is enough.
     pub(crate) fn due(&self) -> Option<Instant> {
         match self {
             Self::Host(host) => Some(host.due),
@@ -116,7 +119,8 @@ impl UpstreamSource {
         }
     }
 
-    /// Returns the addresses of a host name or a file.
+    /// Returns the current addresses of an upstream host name or resolv.conf file, or `None` for a
+    /// fixed address.
     pub(crate) fn snapshot(&self) -> Option<SourceAddresses> {
         match self {
             Self::Fixed(_) => None,
@@ -290,7 +294,7 @@ pub fn interface_index(interface: &str) -> Result<u32, StanzaBuildError> {
     index.map_err(|error| StanzaBuildError::NoInterface(interface.to_owned(), error))
 }
 
-/// Returns the targets of all sources, in order.
+/// Returns the upstream addresses of all configured sources, with their encryption, in order.
 pub(crate) fn targets(origins: &[UpstreamSource]) -> Vec<UpstreamTarget> {
     origins
         .iter()

@@ -85,8 +85,9 @@ impl SelectionPolicy {
         order
     }
 
-    /// Returns the sort key for a health state. A sequential order is kept until a probe fails,
-    /// because later upstreams may not know the same names.
+    /// Returns the key by which upstreams in this health state are sorted. The `sequential` policy
+    /// keeps the configured order until a probe fails, because later upstreams may not know the
+    /// same names.
     fn rank(self, health_state: Option<HealthState>) -> Option<HealthState> {
         match (self, health_state) {
             (Self::Sequential, Some(HealthState::Suspect)) => Some(HealthState::Good),

@@ -36,7 +36,8 @@ use crate::{ForwardAnswer, ForwardContext, ForwardError, Question, Transport};
 /// within 3 s, well before a stub resolver gives up after 5 s.
 pub const TOTAL_BUDGET: Duration = Duration::from_millis(2900);
 
-/// The time for which attempts continue after the deadline.
+/// The time for which upstream attempts continue after the query's deadline, so that a late answer
+/// can be cached.
 const LATE_ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A receiver for an answer that arrives after the client has already been sent an error.
@@ -45,9 +46,10 @@ pub(crate) trait LateAnswerHandler: Clone + Send + 'static {
     fn store(self, message: Message);
 }
 
-/// The hedged execution of one query against a stanza's upstreams.
+/// One query to the upstreams of a `forward` directive, which is also sent to the next upstream
+/// (hedged) when an attempt is slow.
 pub(crate) struct UpstreamRace<'a, L> {
-    /// The upstreams, indexed as in the plan.
+    /// The upstreams, in the order that the indexes in the `AttemptPlan` refer to.
     pub(crate) upstreams: &'a [Arc<Upstream>],
     pub(crate) question: &'a Arc<Question>,
     /// Limits how many queries are hedged.
@@ -56,7 +58,7 @@ pub(crate) struct UpstreamRace<'a, L> {
     pub(crate) context: &'a ForwardContext,
     /// The timeout for one response.
     pub(crate) read_timeout: Duration,
-    /// Extra response codes that make the race try another upstream.
+    /// Extra response codes after which another upstream is tried.
     pub(crate) failover: &'a [Rcode],
     /// The time at which the client gets an error if there is no answer.
     pub(crate) deadline: Instant,
@@ -72,7 +74,7 @@ struct RunningAttempts(Vec<BoxFuture<'static, FinishedAttempt>>);
 /// A finished attempt: its number, the upstream's index and the result.
 type FinishedAttempt = (u32, usize, Result<Message, ExchangeError>);
 
-/// The next attempt, its upstream, its send options, and the exchange if an inline forwarder has
+/// The next attempt, its upstream, its send options, and the exchange if a UDP worker thread has
 /// already started it.
 type NextAttempt<'a> = (
     PlannedAttempt,
@@ -100,8 +102,8 @@ pub(crate) struct HedgeTimer {
     hedge_by: Instant,
 }
 
-/// The latest unusable response and error of a race, which decide its result if no attempt
-/// succeeds.
+/// The latest unusable response and the latest error from the upstreams, which decide a query's
+/// result if no attempt succeeds.
 #[derive(Default)]
 struct RaceFallback {
     /// The last response that triggered a failover.
@@ -110,8 +112,8 @@ struct RaceFallback {
 }
 
 impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
-    /// Runs the plan until an answer arrives or the deadline passes. `resumed` is the first
-    /// attempt, if an inline forwarder has already started it.
+    /// Queries the upstreams as planned until an answer arrives or the deadline passes. `resumed`
+    /// is the first attempt, if a UDP worker thread has already started it.
     pub(crate) async fn run(
         &self,
         mut plan: AttemptPlan,
@@ -303,9 +305,9 @@ impl<L: LateAnswerHandler> UpstreamRace<'_, L> {
         })
     }
 
-    /// Continues the slow attempts in the background once there is an answer. Each that gets no
-    /// usable response justifies one hedge, which is refunded. If an upstream stayed silent, checks
-    /// whether EDNS is the reason.
+    /// Continues the slow attempts in the background once the query has an answer. For each that
+    /// gets no usable response, hedging was necessary, so one hedge is refunded to the budget. If
+    /// an upstream stayed silent, checks whether EDNS is the reason.
     fn continue_in_background(&self, mut running: RunningAttempts, hedges: usize) {
         if running.0.is_empty() {
             // Every upstream that was queried has responded.
@@ -427,7 +429,7 @@ impl HedgeTimer {
 }
 
 impl RaceFallback {
-    /// Returns the result of a race that has no attempts left.
+    /// Returns the result of a query whose upstream attempts are used up without a usable answer.
     fn end(self) -> Result<ForwardAnswer, ForwardError> {
         if let Some(answer) = self.response {
             return Ok(answer);
@@ -440,8 +442,8 @@ impl RaceFallback {
     }
 }
 
-/// Returns whether a response code makes the race try another upstream: either it says nothing
-/// about the name, or it is listed in `failover`.
+/// Returns whether another upstream is tried after this response code: either it says nothing about
+/// the name, or it is listed in `failover`.
 pub(crate) fn triggers_failover(failover: &[Rcode], rcode: Rcode) -> bool {
     !is_usable_rcode(rcode) || failover.contains(&rcode)
 }
@@ -452,9 +454,9 @@ pub(crate) fn is_repeat(number: u32, upstreams: usize) -> bool {
     usize::try_from(number).is_ok_and(|number| number >= upstreams)
 }
 
-/// Completes when the upstream refuses any datagram (ICMP), or immediately if it already has. That
-/// shows that it is gone, even though a query that it accepted just before exiting is never
-/// refused.
+/// Completes when the upstream refuses any datagram (ICMP), or immediately if it already has. A
+/// refusal shows that the upstream process has exited, which a query that it accepted just before
+/// exiting would never reveal.
 async fn refusal(upstream: Option<&Arc<Upstream>>, is_refused: bool) {
     match upstream {
         Some(_) if is_refused => {}

@@ -5,21 +5,22 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The time for which a refusal is reported.
+/// The time for which a refused client is reported as a problem.
 const REPORT_DURATION: Duration = Duration::from_secs(600);
 
-/// The time without a forwarded query after which a stanza that has been in use may count as
-/// refusing all clients.
+/// The time without a forwarded query after which a `forward` directive that has been in use may be
+/// reported as refusing all clients.
 const LOCKOUT_IDLE_TIME: Duration = Duration::from_secs(300);
 
-/// The number of refusals in that time at which even a single client counts as a lockout.
+/// The number of queries refused since the last forwarded one at which all clients may be reported
+/// as refused, even if the queries come from a single client.
 const LOCKOUT_REFUSALS: u64 = 100;
 
-/// The number of refusals from which all clients count as refused by a stanza that has not
-/// forwarded yet. A real client reaches it within a few look-ups.
+/// The number of refused queries at which a `forward` directive that has not forwarded anything yet
+/// is reported as refusing all clients. A real client reaches it within a few lookups.
 const INITIAL_LOCKOUT_REFUSALS: u64 = 3;
 
-/// The clients that a stanza has refused since it last forwarded a query.
+/// The clients that a `forward` directive has refused since it last forwarded a query.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RefusedClients {
     last: Option<(IpAddr, Instant)>,
@@ -40,7 +41,8 @@ impl RefusedClients {
         self.last_forwarded = Some(now);
     }
 
-    /// Returns the client that was refused last, and whether all clients are refused.
+    /// Returns the client that was refused last and whether all clients are refused, or `None` if
+    /// there is no refusal to report.
     pub(super) fn verdict(&self, now: Instant) -> Option<(IpAddr, bool)> {
         let (client, at) = self.last.filter(|(_, at)| now < *at + REPORT_DURATION)?;
         let is_locked_out = |forwarded| {

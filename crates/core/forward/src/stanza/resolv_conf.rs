@@ -10,10 +10,10 @@ use rustix::net::netdevice::name_to_index;
 
 use crate::problems::UpstreamOutage;
 
-/// The interval at which files of upstreams are read again.
+/// The interval at which resolv.conf files that list upstreams are read again.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Maximum size of a file, in octets.
+/// Maximum size of a resolv.conf file, in octets.
 const MAX_FILE: u64 = 64 * 1024;
 
 /// Maximum number of ignored lines that are reported per file.
@@ -27,7 +27,7 @@ pub(crate) struct ResolvConfFile {
     pub(crate) addrs: Vec<SocketAddr>,
     /// The reason why the file currently yields no upstreams, if so.
     pub(crate) outage: Option<UpstreamOutage>,
-    /// The number and the address of each `nameserver` line that is ignored.
+    /// The line number and the address text of each `nameserver` line that is ignored.
     pub(crate) skipped: Vec<(usize, String)>,
 }
 

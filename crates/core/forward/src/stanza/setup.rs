@@ -63,7 +63,7 @@ fn setup_one(
     from.map(|_| Located::new(forward, &directive.name.position))
 }
 
-/// Parses `FROM`.
+/// Parses the `FROM` argument of `forward`, which selects the names to forward.
 fn read_from(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -85,7 +85,7 @@ fn read_from(
     Ok(first)
 }
 
-/// Parses `TO…`.
+/// Parses the `TO…` arguments of `forward`, which list the upstreams.
 fn read_upstreams(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,
@@ -115,8 +115,8 @@ fn read_upstreams(
     Ok(())
 }
 
-/// Checks the constraints that span several properties of a stanza. `has_tls` is whether it has
-/// the `tls` property.
+/// Checks the constraints that span several properties of a `forward` directive. `has_tls` is
+/// whether it has the `tls` property.
 fn check(
     scope: &mut DirectiveScope<'_>,
     directive: &RawDirective,

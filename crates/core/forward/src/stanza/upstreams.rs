@@ -9,7 +9,7 @@ use crate::special_use;
 use crate::special_use::SpecialUseKind;
 use crate::upstream::Upstream;
 
-/// The upstreams of a stanza, with the subset at private addresses.
+/// The upstreams of a `forward` directive, with the subset at private addresses.
 #[derive(Debug)]
 pub(crate) struct UpstreamSet {
     all: Arc<Vec<Arc<Upstream>>>,
@@ -30,9 +30,9 @@ impl UpstreamSet {
         &self.all
     }
 
-    /// Returns the upstreams to query for `qname`, unless the configuration names its zone. Private
-    /// names go only to private upstreams: a router may know them, whereas they would merely leak
-    /// to public resolvers.
+    /// Returns the upstreams to query for `qname` when the configuration does not forward its zone
+    /// explicitly. Private names go only to private upstreams: a router may know them, whereas they
+    /// would merely leak to public resolvers.
     pub(crate) fn for_name(&self, qname: &Qname) -> &Arc<Vec<Arc<Upstream>>> {
         let is_private =
             || special_use::zone(qname).is_some_and(|zone| zone.kind == SpecialUseKind::Private);

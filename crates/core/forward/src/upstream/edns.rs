@@ -70,7 +70,8 @@ impl EdnsSupport {
         self.unanswered.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Records that a query was answered without an OPT record after being refused with one.
+    /// Records that the upstream refused a query with an OPT record, and then answered it without
+    /// one.
     pub(crate) fn refused(&self, now: Instant) {
         if self.is_unconfirmed() {
             self.refuses.set(now);
@@ -79,7 +80,8 @@ impl EdnsSupport {
         }
     }
 
-    /// Records that a query was answered that was sent without an OPT record from the start.
+    /// Records that the upstream answered a query that was sent without an OPT record from the
+    /// start.
     pub(crate) fn answered_without(&self, now: Instant) {
         // A flag that is set is left to expire, so that it is tested again.
         let is_known = self.refuses.is_set(now) || self.ignores.is_set(now);

@@ -62,7 +62,8 @@ pub(crate) enum ExchangeErrorKind {
     CaseMismatch,
     /// The upstream does not support EDNS.
     NoEdns,
-    /// The response code concerns only this hop (RFC 6895 §2.3).
+    /// The response code concerns only the exchange with this upstream, not the queried name (RFC
+    /// 6895 §2.3).
     HopRcode(Rcode),
     /// The response code indicates that the upstream cannot resolve the query.
     ServerFailure(Rcode),
@@ -168,7 +169,8 @@ impl StepError {
 }
 
 impl ExchangeErrorKind {
-    /// Returns the TLS error. With TLS 1.3, a server rejects a client only after the handshake.
+    /// Returns the underlying TLS error, if any. With TLS 1.3, a server rejects a client only after
+    /// the handshake.
     pub(crate) fn tls(&self) -> Option<&rustls::Error> {
         match self {
             Self::Tls(error) => Some(error),
@@ -177,7 +179,7 @@ impl ExchangeErrorKind {
         }
     }
 
-    /// Returns whether a working upstream can fail like this for a broken domain.
+    /// Returns whether this error can be caused by a broken domain, even though the upstream works.
     pub(crate) fn can_depend_on_name(&self) -> bool {
         matches!(
             self,

@@ -25,7 +25,8 @@ const MANY_DOMAINS: usize = 5;
 /// The time for which a failure is remembered if nothing confirms or refutes it.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The shortest time between two rounds of control queries.
+/// The shortest time between two rounds of control queries, which test whether a failing upstream
+/// can answer at all.
 const CONTROL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The time for which sockets must be available again before a shortage is considered over.
@@ -41,14 +42,16 @@ const TCP_LIFETIME: Duration = Duration::from_secs(600);
 /// upstream takes less.
 const TCP_PERSISTENCE: Duration = Duration::from_secs(1);
 
-/// The time after a failed health check in which a TCP failure is attributed to that outage.
+/// The time after a failed health check during which a failed TCP connection is blamed on the same
+/// outage, not on TCP.
 const OUTAGE_AFTERMATH: Duration = Duration::from_secs(10);
 
 /// The record of an upstream's recent failures, from which its problems are diagnosed.
 #[derive(Debug, Default)]
 pub(crate) struct FailureEvidence {
     streak: Option<FailureStreak>,
-    /// The end of the last streak. Queries that were sent earlier do not start a new one.
+    /// The time at which the last streak of failures ended. Queries that were sent earlier do not
+    /// start a new streak.
     recovered: Option<Instant>,
     known_good: Option<Question>,
     last_control: Option<Instant>,
@@ -82,7 +85,7 @@ struct FailureStreak {
     cause: ExchangeErrorKind,
     last: Instant,
     count: u64,
-    /// At most [`MANY_DOMAINS`].
+    /// The distinct domains whose queries failed, at most [`MANY_DOMAINS`].
     domains: BTreeSet<Name>,
     /// Failures that cannot be the fault of the name, such as a refused connection.
     transport_errors: usize,
@@ -127,7 +130,8 @@ impl FailureEvidence {
         }
     }
 
-    /// Records the result of a health check. An outage that the checks have seen ends with them.
+    /// Records the result of a health check. If the checks had detected an outage, a successful one
+    /// ends it.
     pub(crate) fn probed(&mut self, is_alive: bool, now: Instant) {
         if !is_alive {
             (self.last_failed_probe, self.tcp_failures) = (Some(now), None);
@@ -173,7 +177,8 @@ impl FailureEvidence {
         self.last_socket_error = Some((now, cause.clone()));
     }
 
-    /// Returns whether control queries are to be sent now. In a loop they would only circle.
+    /// Returns whether to test the upstream with control queries now. They are not sent during a
+    /// forwarding loop, because they would loop too.
     pub(crate) fn begin_control(&mut self, now: Instant) -> bool {
         let is_early = self
             .last_control
@@ -191,12 +196,14 @@ impl FailureEvidence {
         is_due
     }
 
-    /// Returns a question that the upstream has answered.
+    /// Returns a question that the upstream has answered before, if one is known, for testing
+    /// whether it still works.
     pub(crate) fn known_good(&self) -> Option<Question> {
         self.known_good.clone()
     }
 
-    /// Records whether all control queries got error responses.
+    /// Records the result of testing the upstream with control queries. `have_failed` is whether
+    /// all got error responses.
     pub(crate) fn end_control(&mut self, have_failed: bool, now: Instant) {
         match &mut self.streak {
             Some(streak) if have_failed => streak.is_confirmed = true,
@@ -218,13 +225,14 @@ impl FailureEvidence {
         self.last_loop.is_some_and(|at| now < at + LOOP_LIFETIME)
     }
 
-    /// Returns why there is no socket to the upstream, if that is so.
+    /// Returns the error that keeps this host from opening a socket to the upstream, or `None` if
+    /// there is none.
     pub(crate) fn socket_error(&self, now: Instant) -> Option<ExchangeErrorKind> {
         let (at, cause) = self.last_socket_error.as_ref()?;
         (now < *at + FAILURE_LIFETIME).then(|| cause.clone())
     }
 
-    /// Returns whether the findings can change without another failure.
+    /// Returns whether the diagnosis of the upstream can change over time, without another failure.
     pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
         self.streak.as_ref().is_some_and(|it| it.is_live(now)) || self.socket_error(now).is_some()
     }
@@ -271,7 +279,7 @@ impl SharedFailureEvidence {
         }
     }
 
-    /// Reads or changes the evidence.
+    /// Runs `change` on the upstream's failure history under the lock.
     pub(crate) fn with<R>(&self, change: impl FnOnce(&mut FailureEvidence) -> R) -> R {
         let mut evidence = self.evidence.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut evidence);

@@ -23,8 +23,8 @@ use std::time::{Duration, Instant};
 /// Minimum time between two probes.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Maximum enforced gap after a successful probe, so that an upstream that breaks right afterwards
-/// does not go unnoticed for a long interval.
+/// Upper limit of the pause that is enforced between a successful probe and the next one, so that
+/// an upstream that breaks right afterwards does not go unnoticed for a long interval.
 const MAX_GAP: Duration = Duration::from_millis(500);
 
 /// Maximum time between probes of an upstream that stays down, unless the configured interval is
@@ -83,7 +83,8 @@ pub(crate) struct SharedHealth {
     health: Mutex<HealthTracker>,
 }
 
-/// Whether an upstream is suspect after a failure, and what clears that.
+/// The state of an upstream's "suspect" mark, which a failed or slow query sets, and the condition
+/// that clears the mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SuspectStatus {
     /// The upstream is not suspect.

@@ -7,9 +7,9 @@ use crate::upstream::round_trip::RttEstimate;
 /// The time to wait for an upstream before the query is also sent to the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct HedgeDelay {
-    /// The normal delay: twice the smoothed round-trip time, from 50 to 250 ms. If the next
-    /// upstream has been tried before, a repeat would not be faster, so the limit is 1 s. Doubled
-    /// in the last rounds.
+    /// The normal delay before the next upstream is queried too: twice the smoothed round-trip
+    /// time, from 50 to 250 ms. If the next upstream has been tried before, a repeat would not be
+    /// faster, so the limit is 1 s. Doubled in the last passes over the upstreams.
     pub(crate) usual: Duration,
     /// The delay while the hedge budget is used up: the retransmission timeout of RFC 6298 §2.3,
     /// from 75 ms to 1 s.
@@ -17,8 +17,8 @@ pub(crate) struct HedgeDelay {
 }
 
 impl HedgeDelay {
-    /// Computes the delays for an attempt in `round`. `is_repeat` is set if every upstream has been
-    /// tried.
+    /// Computes the hedge delays for an attempt in pass number `round` over the upstreams.
+    /// `is_repeat` is set if every upstream has been tried.
     pub(crate) fn new(round_trip: Option<RttEstimate>, round: u32, is_repeat: bool) -> Self {
         let limit = if is_repeat {
             MAX_REPEAT_DELAY
@@ -67,7 +67,7 @@ fn retransmission_timeout(round_trip: RttEstimate) -> Duration {
     round_trip.smoothed + 4 * round_trip.variation
 }
 
-/// The round from which the delays are doubled.
+/// The pass over the upstreams, counted from 0, from which the hedge delays are doubled.
 const LAST_ROUND: u32 = 2;
 
 /// Minimum hedge delay, which is too short for a client to notice.

@@ -16,8 +16,8 @@ pub(crate) struct RttEstimate {
 /// weight of 1/8. Its deviation has a weight of 1/4, or 1/32 if it is below the current variation,
 /// because a few cache hits do not make a resolver's cache misses any faster.
 ///
-/// Responses that arrive after another upstream's are measured too. Otherwise only fast ones would
-/// be, and more and more would seem slow.
+/// Responses that arrive after another upstream has answered are measured too. Otherwise the
+/// estimate would include only fast responses, and ever more would count as slow.
 #[derive(Debug, Default)]
 pub(crate) struct RttEstimator {
     /// The round-trip time and the variation in microseconds, 32 bits each; 0 before the first
@@ -58,7 +58,7 @@ impl RttEstimator {
     }
 }
 
-/// The lower 32 bits.
+/// A mask for the lower 32 bits of the packed round-trip estimate.
 const MASK: u64 = u32::MAX as u64;
 
 #[cfg(test)]

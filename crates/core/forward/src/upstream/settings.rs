@@ -13,7 +13,7 @@ use crate::sockets::SocketRegistry;
 use crate::upstream::stream::connections::ConnectionLimits;
 use crate::{DohMethod, ForwardConfig, ForwardContext, Question};
 
-/// The settings and handles that all upstreams of one stanza share.
+/// The settings and handles that all upstreams of one `forward` directive share.
 #[derive(Debug)]
 pub(crate) struct UpstreamSettings {
     /// Whether to always use TCP.
@@ -44,7 +44,7 @@ pub(crate) struct UpstreamSettings {
 }
 
 impl UpstreamSettings {
-    /// Extracts the upstream settings from a stanza's configuration.
+    /// Extracts the upstream settings from the configuration of a `forward` directive.
     pub(crate) fn new(
         config: &ForwardConfig,
         scope: &[Name],

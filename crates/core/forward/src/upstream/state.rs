@@ -38,7 +38,7 @@ impl UpstreamStatus {
         matches!(self.state, "failing" | "down")
     }
 
-    /// Returns the state of a host name or a file that yields no address.
+    /// Returns the status of an upstream host name or resolv.conf file that yields no address.
     pub(crate) fn unavailable(outage: &UpstreamOutage) -> Self {
         Self {
             address: outage.upstream.clone(),
@@ -106,7 +106,7 @@ impl Upstream {
         })
     }
 
-    /// Returns whether the state can change without another failure.
+    /// Returns whether the upstream's status can change over time, without another failure.
     pub(crate) fn is_unsettled(&self, now: Instant) -> bool {
         self.health_state(now) != HealthState::Good || self.evidence.with(|it| it.is_unsettled(now))
     }

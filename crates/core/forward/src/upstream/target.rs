@@ -63,7 +63,7 @@ impl UpstreamTarget {
 }
 
 impl UpstreamEncryption {
-    /// Returns the transport that the list of upstreams shows.
+    /// Returns the transport's name for status output: `udp`, `tls` or `https`.
     pub(crate) fn via(&self) -> &'static str {
         match self {
             Self::None => "udp",

@@ -12,10 +12,12 @@ use tokio_rustls::rustls::client::Resumption;
 
 use crate::{StanzaBuildError, UpstreamTlsConfig};
 
-/// The size of the TLS session cache, which allows several sessions for each upstream of a stanza.
+/// The size of the TLS session cache, which allows several sessions for each upstream of a
+/// `forward` directive.
 const SESSION_CACHE_SIZE: usize = 128;
 
-/// The TLS connectors of one stanza. Its upstreams share their session caches.
+/// The TLS connectors of one `forward` directive, whose upstreams share the connectors' session
+/// caches.
 #[derive(Clone)]
 pub(crate) struct TlsConnectors {
     /// The connector for DNS over TLS.
@@ -25,12 +27,12 @@ pub(crate) struct TlsConnectors {
 }
 
 impl TlsConnectors {
-    /// Loads a stanza's certificate files.
+    /// Loads the certificate files of a `forward` directive.
     ///
     /// # Errors
     ///
-    /// Fails, naming the file, if one is missing or unusable. Also fails if neither the stanza nor
-    /// the system provides trusted CAs.
+    /// Fails, naming the file, if one is missing or unusable. Also fails if neither the directive
+    /// nor the system provides trusted CAs.
     pub(crate) fn read(config: &UpstreamTlsConfig) -> Result<Self, StanzaBuildError> {
         let authorities = match &config.authority {
             Some(path) => portolan_client::authorities(path)?,

@@ -40,7 +40,7 @@ pub(crate) struct UpstreamTransports {
     settings: Arc<UpstreamSettings>,
     /// The round-trip estimators for UDP and for TCP.
     round_trips: [RttEstimator; 2],
-    /// The UDP sockets of the query runtime.
+    /// The UDP sockets for queries that run as async tasks.
     pool: UdpSocketPool,
     /// The TCP, TLS or HTTPS transport.
     connections: StreamTransport,
@@ -108,8 +108,8 @@ impl UpstreamTransports {
         }
     }
 
-    /// Returns whether an inline forwarder can send this query: over plain UDP, with the client's
-    /// letter case.
+    /// Returns whether a UDP worker thread can send this query itself, which requires plain UDP
+    /// without case randomization.
     pub(crate) fn supports_inline(&self, question: &Question) -> bool {
         question.transport == Transport::Udp
             && self.transport(question) == Transport::Udp
@@ -314,17 +314,17 @@ impl UpstreamTransports {
         self.settings.sockets.has_room()
     }
 
-    /// Returns the number of times that all open UDP sockets have been invalidated.
+    /// Returns the number of times that all open UDP sockets have been marked as not reusable.
     pub(crate) fn invalidations(&self) -> u64 {
         self.pool.invalidations()
     }
 
-    /// Invalidates all UDP sockets that are currently open.
+    /// Marks all currently open UDP sockets to the upstream as not reusable.
     pub(crate) fn invalidate(&self) {
         self.pool.invalidate();
     }
 
-    /// Closes the idle sockets that must not be reused.
+    /// Closes the idle UDP sockets that are too old or have been invalidated.
     pub(crate) async fn sweep_idle(&self) {
         self.pool.sweep_idle().await;
     }

@@ -32,8 +32,8 @@ pub(crate) struct UdpOptions {
     pub(crate) new_socket: bool,
 }
 
-/// A UDP exchange that an [`crate::InlineForwarder`] has started and handed over. It never uses
-/// case randomization.
+/// A UDP exchange that an [`crate::InlineForwarder`] has started and left for an async task to
+/// finish. It never uses case randomization.
 #[derive(Debug)]
 pub(crate) struct StartedExchange {
     /// The socket that the query was sent from.
@@ -44,9 +44,9 @@ pub(crate) struct StartedExchange {
     pub(crate) edns: bool,
     /// The time at which the query was sent.
     pub(crate) started: Instant,
-    /// The upstream's count of refused queries when this one was sent.
+    /// The number of datagrams that the upstream had refused (ICMP) when this query was sent.
     pub(crate) refusals: u64,
-    /// The datagram or error that the inline forwarder already read but could not handle.
+    /// The datagram or error that the UDP worker thread already read but could not handle, if any.
     pub(crate) arrived: Option<io::Result<Vec<u8>>>,
 }
 
@@ -139,7 +139,7 @@ impl StartedExchange {
         refusals != self.refusals
     }
 
-    /// Registers the socket with the query runtime, and returns it with the message id and anything
+    /// Registers the socket with the tokio runtime, and returns it with the message id and anything
     /// already read.
     fn adopt(self, pool: &UdpSocketPool) -> Result<AdoptedExchange, ExchangeError> {
         let local = self.socket.registration.local();
@@ -149,8 +149,8 @@ impl StartedExchange {
     }
 }
 
-/// The socket, the message id and any data already read of an exchange taken over from an inline
-/// forwarder.
+/// The socket, the message id and any data already read of an exchange that an async task has taken
+/// over from a UDP worker thread.
 type AdoptedExchange = (AsyncUpstreamSocket, u16, Option<io::Result<Vec<u8>>>);
 
 /// Sends a query from a new socket.

@@ -9,11 +9,11 @@ use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 
-/// The syntax of the directive.
+/// The syntax of the `cancel` directive.
 pub const FORM: DirectiveForm =
     DirectiveForm::new("cancel [DURATION]").arguments(&[ArgumentForm::word("duration")]);
 
-/// Describes the directive's effect on queries in one line.
+/// Returns a one-line description of the `cancel` directive's effect on queries.
 pub fn note(after: &Duration) -> String {
     format!("cancels a query after {after:?}")
 }
@@ -30,7 +30,7 @@ pub fn setup(
     Some(Located::new(duration, &directive.name.position))
 }
 
-/// Parses `[DURATION]`.
+/// Parses the optional `DURATION` argument of `cancel`, which is the query timeout.
 fn read(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     if words.remaining() == 0 {
         return Ok(DEFAULT_TIMEOUT);
@@ -43,5 +43,6 @@ fn read(words: &mut ArgumentCursor<'_>) -> Result<Duration, ConfigError> {
     Ok(duration)
 }
 
-/// The default of CoreDNS, chosen because stub resolvers retry after five seconds.
+/// The default query timeout, as in CoreDNS, chosen because stub resolvers retry after five
+/// seconds.
 const DEFAULT_TIMEOUT: Duration = Duration::from_millis(5001);

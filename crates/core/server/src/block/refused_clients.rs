@@ -42,8 +42,8 @@ impl RefusedClientLog {
         }))
     }
 
-    /// Reports a refused client to the matching stanza, and logs the client unless it was logged
-    /// recently.
+    /// Reports a refused client to the `forward` directive that matches `qname`, and logs the
+    /// client unless it was logged recently.
     pub(crate) fn log(&self, resolver: &Resolver, qname: &Qname, client: IpAddr, now: Instant) {
         // Never block a worker on the lock. The client will retry.
         let Some(mut logged) = self.0.try_lock().ok().filter(|it| !it.is_silent) else {

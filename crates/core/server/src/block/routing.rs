@@ -14,15 +14,18 @@ use crate::{BlockHooks, DnsRequest, ListenerSettings, RuntimeBlock};
 /// The zones of one listener with the server blocks that serve them, and the listener's settings.
 #[derive(Debug)]
 pub struct ListenerRouting {
-    /// Longest zone first, so that the first match is the closest.
+    /// The zones with their server blocks, longest zone first, so that the first match is the
+    /// closest.
     zones: Arc<ZoneRoutes>,
-    /// The hooks for queries that match no block. They contain at most metrics.
+    /// The logging and metrics hooks for queries that match no server block. Only the metrics hook
+    /// is ever set.
     unrouted: BlockHooks,
     /// The options for the listener's UDP sockets.
     sockets: SocketOptions,
     /// The settings that apply before a query reaches a block.
     settings: ListenerSettings,
-    /// Whether the sources of all blocks are known to have loaded.
+    /// Whether the record sources of all server blocks are known to have finished their initial
+    /// load.
     has_started: AtomicBool,
 }
 
@@ -81,8 +84,8 @@ impl ListenerRouting {
         route_query(&self.zones, request)
     }
 
-    /// Returns the closest zone and its first block, ignoring views. If that block has no view, it
-    /// is the correct one, because no block with a view precedes it.
+    /// Returns the closest enclosing zone and its first server block, ignoring views. If that block
+    /// has no view, it is the one that handles the query.
     #[inline]
     pub(crate) fn find_ignoring_views(
         &self,
@@ -92,13 +95,15 @@ impl ListenerRouting {
         closest_route(&self.zones, qname, qtype, |_| true)
     }
 
-    /// Returns whether the sources of all blocks have loaded. The fast path is disabled until then.
+    /// Returns whether the record sources of all server blocks have finished their initial load.
+    /// The UDP fast path is disabled until then.
     #[inline]
     pub(crate) fn has_started(&self) -> bool {
         self.has_started.load(Ordering::Relaxed) || self.update_started()
     }
 
-    /// Checks whether the sources of all blocks have loaded, and caches the result.
+    /// Returns whether the record sources of all server blocks have finished their initial load,
+    /// and caches the result.
     #[cold]
     fn update_started(&self) -> bool {
         let has_started = self

@@ -12,47 +12,53 @@ use portolan_proto::{HEADER_LEN, Message};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// A shared handle to the initial loading progress of a server block's sources.
+/// A shared handle to the initial loading progress of a server block's record sources, such as
+/// containers and hosts files.
 #[derive(Clone, Debug)]
 pub struct StartupProgress(Arc<StartupState>);
 
 /// The state shared by the clones of a `StartupProgress`.
 #[derive(Debug)]
 struct StartupState {
-    /// `WAITING`, `PARTIAL` or `OVER`.
+    /// The current phase of the initial load: `WAITING`, `PARTIAL` or `OVER`.
     stage: AtomicU8,
-    /// The deadline after which unknown names stop waiting, even if sources have not reported.
+    /// The deadline after which queries for unknown names stop waiting, even if some record sources
+    /// have not reported their first result.
     until: Instant,
-    /// Cancelled once all sources have reported.
+    /// Cancelled once all record sources have reported their first result.
     reported: CancellationToken,
-    /// The time at which all sources had reported.
+    /// The time at which all record sources had reported their first result.
     reported_at: OnceLock<Instant>,
     /// The time at which the startup phase ended, if there was one.
     finished_at: OnceLock<Instant>,
 }
 
-/// At least one source has not reported, so queries for unknown names wait.
+/// The startup phase in which at least one record source has not reported its first result, so
+/// queries for unknown names wait.
 const WAITING: u8 = 0;
 
-/// All sources have reported, but some have no data yet.
+/// The startup phase in which all record sources have reported their first result, but some have no
+/// data yet.
 const PARTIAL: u8 = 1;
 
-/// All sources have loaded.
+/// The final startup phase, in which all record sources have loaded.
 const OVER: u8 = 2;
 
-/// The maximum TTL of a response until all sources have loaded, in seconds.
+/// The maximum TTL of a response until all record sources have loaded, in seconds.
 const MAX_TTL: u32 = 5;
 
 /// The interval at which a waiting query looks up its name again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 impl StartupProgress {
-    /// Starts the phase in which unknown names wait for sources, at most until `until`.
+    /// Starts the phase in which queries for unknown names wait for record sources to load, at most
+    /// until `until`.
     pub fn begin(until: Instant) -> Self {
         Self::with_stage(WAITING, until)
     }
 
-    /// Records that all sources have reported or timed out, so that queries stop waiting.
+    /// Records that all record sources have reported their first result or timed out, so that
+    /// queries stop waiting.
     pub fn report(&self) {
         self.0.reported_at.get_or_init(Instant::now);
         self.0.stage.fetch_max(PARTIAL, Ordering::AcqRel);
@@ -73,13 +79,14 @@ impl StartupProgress {
         self.0.stage.load(Ordering::Acquire) == OVER
     }
 
-    /// Returns whether queries for unknown names should still wait for sources.
+    /// Returns whether queries for unknown names should still wait for record sources to load.
     pub fn is_waiting(&self) -> bool {
         self.0.stage.load(Ordering::Acquire) == WAITING && Instant::now() < self.0.until
     }
 
-    /// Returns whether a name that was missing from the table at time `at` may still appear or may
-    /// have appeared since. Sources update the table before they report.
+    /// Returns whether a name that was missing from the record table at time `at` may still appear
+    /// or may have appeared since, because its source was still loading. Sources update the table
+    /// before they report their progress.
     pub(crate) fn was_waiting(&self, at: std::time::Instant) -> bool {
         // The stage is read first, because it changes after the time has been set.
         self.is_waiting() || is_later(&self.0.reported_at, at)
@@ -91,7 +98,7 @@ impl StartupProgress {
         self.is_over() && !is_later(&self.0.finished_at, at)
     }
 
-    /// Waits until a name should be looked up again.
+    /// Waits until a query that is held during startup should look up its name again.
     pub(crate) async fn progress(&self) {
         // The name is looked up again whether or not this times out.
         drop(timeout(RETRY_INTERVAL, self.0.reported.cancelled()).await);
@@ -127,7 +134,7 @@ fn is_later(event: &OnceLock<Instant>, at: std::time::Instant) -> bool {
     event.get().is_some_and(|event| at < event.into_std())
 }
 
-/// Caps the TTLs of a response that sources which are still loading may make obsolete.
+/// Caps the TTLs of a response, because record sources that are still loading may make it obsolete.
 pub(crate) fn cap_ttls(response: &mut [u8]) {
     // This server wrote the response, so it parses and any OPT record is last. The parsed copy
     // omits the OPT record, and its header does not count it.

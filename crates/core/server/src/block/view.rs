@@ -10,7 +10,7 @@ use crate::{DnsRequest, Transport};
 /// every query.
 #[derive(Clone, Debug, Default)]
 pub struct ViewConditions(
-    /// The conditions.
+    /// The compiled expressions, which must all be true for a query.
     pub Vec<Expression>,
 );
 

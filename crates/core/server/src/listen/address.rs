@@ -15,7 +15,7 @@ use crate::multisocket::SocketOptions;
 /// The address, port and protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ListenAddr {
-    /// An address of this host; `None` for all, of both families.
+    /// The local IP address, or `None` for all IPv4 and IPv6 addresses of this host.
     pub ip: Option<IpAddr>,
     /// Index of the interface, for a link-local IPv6 address; else 0.
     pub scope: u32,

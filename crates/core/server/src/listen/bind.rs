@@ -16,13 +16,13 @@ pub use self::resolve::{
     ResolveError, interface_index, interfaces, is_link_local, listeners, listeners_among,
 };
 
-/// The syntax of the directive.
+/// The syntax of the `bind` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("bind ADDRESS|INTERFACE...")
     .shaped(TomlShape::Arguments)
     .arguments(&[ArgumentForm::words("bind")])
     .properties(&[PropertyForm::words("except ADDRESS|INTERFACE...")]);
 
-/// One `bind` directive of a server block. The addresses of several are combined.
+/// One `bind` directive of a server block. If a block has several, their addresses are combined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bind {
     /// The addresses and interfaces to listen on. Never empty.

@@ -28,7 +28,8 @@ use crate::pipeline::queries::QueryRunner;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::{ClientLimits, ListenAddr, ListenerRouting, ListenerSettings};
 
-/// The maximum time that a transfer request waits for the first version of its zone.
+/// The maximum time that a zone transfer request waits for its zone to be loaded for the first
+/// time.
 const FIRST_VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state shared by all connections of one listener.
@@ -130,10 +131,10 @@ impl ClientConnection {
         result.ok()
     }
 
-    /// Delays a request to transfer a zone that is served but has no version yet.
+    /// Delays a transfer request for a zone that is configured but not loaded yet.
     ///
-    /// The first version usually follows within a second, whereas a secondary that gets SERVFAIL
-    /// may not try again for minutes.
+    /// The zone is usually loaded within a second, whereas a secondary that gets SERVFAIL may not
+    /// try again for minutes.
     pub(crate) async fn await_first_version(&self, message: &[u8]) {
         if let Some((mut versions, apex)) = self.requested_zone(message) {
             let first = versions.wait_for(|zones| zones.zone(&apex).is_some());
@@ -141,7 +142,8 @@ impl ClientConnection {
         }
     }
 
-    /// Returns the versions and the apex of the served zone that a message asks to transfer.
+    /// Returns a channel with the current zone data, and the apex of the zone that `message` asks
+    /// to transfer. Returns `None` unless it is a transfer request for a served zone.
     fn requested_zone(&self, message: &[u8]) -> Option<(watch::Receiver<Arc<ZoneMap>>, Name)> {
         let query = Query::read(message).ok();
         let query = query.filter(|it| matches!(it.qtype, Rtype::AXFR | Rtype::IXFR))?;

@@ -26,7 +26,8 @@ type ConnectionTable = (u64, BTreeMap<u64, ConnectionEntry>);
 /// The registry's entry for an open connection.
 struct ConnectionEntry {
     client: IpAddr,
-    /// The additional limits that apply; `None` until the connection is admitted.
+    /// The limits that apply in addition to the global one; `None` until `admit` is called for the
+    /// connection.
     quota: Option<ConnectionQuota>,
     /// The time at which the last message was read.
     last_active: Instant,

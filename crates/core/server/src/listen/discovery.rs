@@ -68,9 +68,9 @@ impl DiscoveryStage {
         Self { listeners }
     }
 
-    /// Returns the SVCB and address records for `owner`. They describe the listeners named `known`,
-    /// or without a name, those that the client can verify by `queried_ip`, the address that it
-    /// queried.
+    /// Returns the SVCB and address records for `owner`. They describe the listeners with the host
+    /// name `known`. If that is `None`, they describe those that the client can verify by
+    /// `queried_ip`, the address that it queried.
     fn records(&self, owner: &Name, known: Option<&Name>, queried_ip: IpAddr) -> Vec<ReplyRecord> {
         let (mut services, mut records) = (Vec::new(), Vec::new());
         for listener in &self.listeners {

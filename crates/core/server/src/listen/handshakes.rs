@@ -61,7 +61,8 @@ impl HandshakeLimiter {
     }
 }
 
-/// The maximum number of concurrent handshakes. Each one costs a signature.
+/// The maximum number of concurrent TLS and QUIC handshakes. Each one costs the CPU time of a
+/// cryptographic signature.
 const MAX_HANDSHAKES: usize = 32;
 
 /// The maximum number of concurrent handshakes of one client.

@@ -33,7 +33,7 @@ struct HttpSession {
 /// An RAII guard that counts a request as in progress until it is dropped.
 struct OpenRequest(Arc<HttpSession>);
 
-/// Answers requests until the client disconnects or times out.
+/// Answers DNS over HTTPS requests on one connection until the client disconnects or times out.
 pub(crate) fn serve(
     connection: ClientConnection,
     stream: impl ByteStream + 'static,

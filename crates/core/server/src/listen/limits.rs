@@ -77,9 +77,9 @@ impl Default for ClientLimits {
 }
 
 impl ClientLimits {
-    /// Returns the defaults, reduced to fit a limit of `descriptors` open files. A quarter of the
-    /// descriptors go to client connections. The same number of queries may wait, because each
-    /// needs no more than two sockets when descriptors are scarce.
+    /// Returns the default limits, reduced to fit a limit of `descriptors` open files. A quarter of
+    /// the descriptors go to client connections. As many queries as connections may wait for
+    /// upstreams, because each needs no more than two sockets when descriptors are scarce.
     pub fn within_descriptors(descriptors: u64) -> Self {
         let default = Self::default();
         let share = usize::try_from(descriptors / 4)
@@ -137,7 +137,7 @@ const PENDING_OCTETS: u64 = 32 * 1024;
 /// The estimated memory of an idle encrypted connection.
 const ENCRYPTED_OCTETS: u64 = 32 * 1024;
 
-/// The number of waiting queries that is allowed however little memory there is.
+/// The lowest limit on queries waiting for upstreams, however little memory there is.
 const MIN_PENDING: usize = 64;
 
 #[cfg(test)]

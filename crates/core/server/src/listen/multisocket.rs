@@ -9,7 +9,7 @@ use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 
-/// The syntax of the directive.
+/// The syntax of the `multisocket` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("multisocket [SOCKETS]")
     .arguments(&[ArgumentForm::word("sockets")])
     .properties(&[
@@ -40,7 +40,7 @@ impl SocketOptions {
         self.receive_buffer.unwrap_or(DEFAULT_RECEIVE_BUFFER)
     }
 
-    /// Returns whether sockets opened with `other` are the same as with these options.
+    /// Returns whether `other` would configure a socket in the same way as these options.
     pub(crate) fn has_same_effect(self, other: Self) -> bool {
         let effective = |options: Self| Self {
             receive_buffer: Some(options.receive_buffer_or_default()),
@@ -84,7 +84,7 @@ pub fn setup(
     Some(Located::new(multisocket, &directive.name.position))
 }
 
-/// Parses `[SOCKETS]`.
+/// Parses the optional socket count of `multisocket`. Returns `None` if it is omitted.
 fn sockets(words: &mut ArgumentCursor<'_>) -> Result<Option<NonZeroUsize>, ConfigError> {
     let Some(token) = words.take() else {
         return Ok(None);
@@ -129,7 +129,8 @@ fn switch(words: &mut ArgumentCursor<'_>) -> Result<bool, ConfigError> {
 /// The maximum number of sockets per address, as in CoreDNS.
 const MAX_SOCKETS: usize = 1024;
 
-/// Room for a few thousand small datagrams, so that a burst is queued instead of lost.
+/// The default receive buffer size in octets: room for a few thousand small datagrams, so that a
+/// burst is queued instead of lost.
 const DEFAULT_RECEIVE_BUFFER: usize = 4 << 20;
 
 /// The minimum buffer size in octets, which holds a few datagrams.

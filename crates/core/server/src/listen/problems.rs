@@ -10,7 +10,7 @@ const LISTENER_FAILED: ProblemKind = ProblemKind::critical("listener_failed");
 pub(crate) const SOCKET_OPTIONS_PENDING: ProblemKind =
     ProblemKind::notice("socket_options_pending");
 
-/// Returns the problem for a part of a listener, such as `TCP`, that has stopped permanently.
+/// Builds the problem report for a part of a listener, such as `TCP`, that has stopped permanently.
 pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -> Problem {
     let label = addr.label();
     let title = format!("Cannot start {part} on {label}.");
@@ -22,7 +22,7 @@ pub(crate) fn listener_failed(addr: ListenAddr, part: &str, error: &io::Error) -
         )
 }
 
-/// Returns the problem for a listener that temporarily cannot accept connections.
+/// Builds the problem report for a listener that temporarily cannot accept connections.
 pub(crate) fn cannot_accept(addr: ListenAddr, error: &io::Error) -> Problem {
     let label = addr.label();
     let title = format!("Cannot accept connections on {label}.");
@@ -34,7 +34,7 @@ pub(crate) fn cannot_accept(addr: ListenAddr, error: &io::Error) -> Problem {
         )
 }
 
-/// Returns the problem for a reload that changed options which apply only to new sockets.
+/// Builds the problem report for a reload that changed options which apply only to new sockets.
 pub(crate) fn socket_options_pending(addr: ListenAddr) -> Problem {
     let label = addr.label();
     let title = format!("The change of multisocket on {label} is not in effect.");

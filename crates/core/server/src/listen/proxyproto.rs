@@ -15,7 +15,8 @@ use crate::Families;
 /// The result of checking the start of a connection or datagram for a PROXY protocol header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProxyCheck {
-    /// The data after the header, if any, is served.
+    /// The connection or datagram is accepted. Its DNS data starts after the PROXY header, if there
+    /// is one.
     Accepted {
         /// The length of the header in octets; 0 if there is none.
         length: usize,

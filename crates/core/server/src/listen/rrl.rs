@@ -33,10 +33,11 @@ use crate::pipeline::received::{ReceivedMessage, response_params};
 
 const RATE_LIMITED: ProblemKind = ProblemKind::info("rate_limited");
 
-/// The time after the last limited response at which the problem clears.
+/// The time after the last rate-limited response at which the problem report about rate limiting is
+/// cleared.
 const PROBLEM_LIFETIME: Duration = Duration::from_secs(30);
 
-/// The problem is raised at most once in this many seconds.
+/// The minimum time between two problem reports about rate limiting, in seconds.
 const REPORT_SECONDS: u64 = 10;
 
 /// The cookie secret. It lasts as long as the process, so that cookies stay valid across reloads.
@@ -52,7 +53,8 @@ pub struct RateLimiter {
     accounts: RateAccounts,
     families: Families,
     problems: ProblemReporter,
-    /// The second, by the clock of `accounts`, from which the problem may be raised again.
+    /// The time from which rate limiting may be reported as a problem again, in seconds on the
+    /// clock of `accounts`.
     next_report: AtomicU64,
 }
 
@@ -62,7 +64,7 @@ pub(crate) struct RateLimitTicket {
     limiter: Arc<RateLimiter>,
     limits: Arc<RateLimits>,
     network: IpNet,
-    /// The zone of the server block. Denials within it share an account.
+    /// The zone of the server block. Negative responses within it share one rate-limit account.
     zone: Option<Name>,
     /// The cookie for the response, if the query had one.
     cookie: Option<ResponseCookie>,
@@ -72,8 +74,8 @@ pub(crate) struct RateLimitTicket {
 }
 
 impl RateLimiter {
-    /// Creates a limiter for all clients but `local`, from the zones and the `rrl` directives of
-    /// each server block of the listener. Of equal zones, the first applies.
+    /// Creates a rate limiter from the zones and the `rrl` directives of each server block of the
+    /// listener. Clients in `local` are exempt. If a zone occurs twice, its first limits apply.
     pub fn new(
         local: AllowedClients,
         blocks: &[(Vec<&Name>, &[Located<RateLimits>])],
@@ -247,7 +249,8 @@ impl RateLimitTicket {
         limits.report_only
     }
 
-    /// Chooses at random, so that an attacker cannot make sure that a real client never slips.
+    /// Returns whether a rate-limited response is sent truncated ("slips") instead of dropped. The
+    /// choice is random, so that an attacker cannot make sure that a real client gets no response.
     fn slips(&self) -> bool {
         self.limits.slip_ratio > 0 && rand::random_ratio(1, self.limits.slip_ratio)
     }

@@ -10,7 +10,7 @@ use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::{ArgumentCursor, parse_integer};
 
-/// The syntax of the directive.
+/// The syntax of the `timeouts` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("timeouts").properties(&[
     PropertyForm::word("read DURATION"),
     PropertyForm::word("write DURATION"),

@@ -12,7 +12,7 @@ use portolan_corefile::token::{RawDirective, Token};
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
-/// The syntax of the directive.
+/// The syntax of the `tls` directive.
 pub const FORM: DirectiveForm =
     DirectiveForm::new("tls [CERTIFICATE KEY [AUTHORITIES] | self | off]")
         .negated("off")
@@ -38,8 +38,8 @@ pub const FORM: DirectiveForm =
 /// blocks share an address, the first one with `tls` applies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
-    /// The certificate sources, with plain files before the stores of proxies. Empty if a proxy
-    /// terminates TLS.
+    /// The certificate sources: plain files first, then the certificate stores of reverse proxies.
+    /// Empty if a proxy terminates TLS.
     pub certificates: Vec<CertificateSource>,
     /// The CA file for verifying client certificates, or `None` for the system roots.
     pub authorities: Option<PathBuf>,

@@ -55,18 +55,19 @@ pub(crate) struct UdpWorker {
     pub(crate) stop: CancellationToken,
 }
 
-/// The sending side of a UDP worker: responses to clients and inline queries to upstreams.
+/// The sending side of a UDP worker: responses to clients, and the queries that it forwards to
+/// upstreams on its own thread.
 struct WorkerOutput<P> {
     outbox: SendBatch<P>,
     /// The queries that are being forwarded on this thread.
     forwarder: InlineForwarder<ForwardedQuery<P>>,
-    /// Counts the inline queries in the gauge of pending queries.
+    /// Counts the queries that this thread is forwarding in the gauge of pending queries.
     waiting: PendingGaugeGuard,
-    /// Whether the worker is stopping and so forwards no more queries inline.
+    /// Whether the worker is stopping and so forwards no more queries on its own thread.
     is_stopping: bool,
 }
 
-/// A client's query that the inline forwarder has sent to an upstream.
+/// A client's query that a UDP worker has sent to an upstream from its own thread.
 struct ForwardedQuery<P> {
     /// The query, stored inline because allocating and freeing hundreds of boxes makes musl map and
     /// unmap pages.
@@ -284,8 +285,8 @@ impl UdpWorker {
         }
     }
 
-    /// Sends clients the answers that have arrived for inline queries. With `may_block`, it first
-    /// waits for the next answer or query.
+    /// Sends clients the upstream answers that have arrived for queries forwarded on this thread.
+    /// With `may_block`, it first waits for the next answer or query.
     fn relay_answers<P: PeerAddr>(
         &self,
         outgoing: &mut WorkerOutput<P>,
@@ -352,7 +353,7 @@ impl UdpWorker {
         }
     }
 
-    /// Forwards a pending query inline if possible, and otherwise on the query runtime.
+    /// Forwards a pending query on this thread if possible, and otherwise in an async task.
     fn resolve<P: PeerAddr>(
         &self,
         pending: PendingQuery,
@@ -376,7 +377,7 @@ impl UdpWorker {
         }
     }
 
-    /// Hands a query to the query runtime, with the exchange that the inline forwarder has
+    /// Passes a query to an async task, with the upstream exchange that this thread has already
     /// `started`, if any.
     fn hand_off<P: PeerAddr>(
         &self,

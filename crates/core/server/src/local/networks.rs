@@ -90,7 +90,8 @@ impl ClientNetworks {
     }
 }
 
-/// Returns the address of an A or AAAA record in the answer section.
+/// Returns the address of an A or AAAA record in the answer section, or `None` for any other
+/// record.
 fn answer_address(record: &ReplyRecord) -> Option<IpAddr> {
     let is_one = record.section == Section::Answer && is_address_type(record.rtype);
     is_one.then(|| address_from_rdata(&record.rdata))?

@@ -13,8 +13,8 @@ use portolan_proto::{Qname, Rtype};
 pub struct RotationCounters([AtomicUsize; COUNTER_COUNT]);
 
 impl RotationCounters {
-    /// Returns and increments the counter for a question. The count is approximate because
-    /// questions share counters.
+    /// Returns and increments the round-robin counter for a name and type. The count is approximate
+    /// because questions share counters.
     pub fn next_offset(&self, qname: &Qname, qtype: Rtype) -> usize {
         let index = hash(qname, qtype) % COUNTER_COUNT;
         self.0

@@ -8,11 +8,13 @@ use portolan_table::{NameHistory, TableSnapshot};
 
 use crate::LocalLayer;
 
-/// Returns the largest TTL with which an upstream's response about `qname` may be passed on.
+/// Returns the largest TTL, in seconds, with which an upstream's response about `qname` may be
+/// passed on, or `u32::MAX` if there is no limit.
 ///
-/// That is the `negative_ttl` of a layer that recently had the name. A denial is also limited for
-/// the siblings of local names, because people try a name before they start its container. A block
-/// that has only `hosts` has no containers, and passes such denials on unchanged.
+/// The limit is the `negative_ttl` of a record table layer that recently contained the name.
+/// Negative responses are also limited for the siblings of local names, because people try a name
+/// before they start its container. A server block that has only `hosts` has no containers, and
+/// passes those responses on unchanged.
 #[inline]
 pub(crate) fn ttl_limit(
     layers: &[LocalLayer],

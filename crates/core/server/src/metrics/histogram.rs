@@ -51,7 +51,7 @@ pub(crate) struct LocalHistogram {
     sum: u64,
 }
 
-/// The maximum number of bucket bounds in a scale.
+/// The maximum number of bucket bounds in a histogram.
 const MAX_BOUNDS: usize = 16;
 
 impl HistogramScale {

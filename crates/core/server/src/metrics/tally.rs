@@ -26,22 +26,24 @@ struct BlockTally {
     response_size: LocalHistogram,
     /// Whether any query was counted since the last flush.
     has_any: bool,
-    /// The number of queries whose duration is that of the whole batch.
+    /// The number of queries that were not timed individually, and are recorded with the duration
+    /// of their whole UDP batch.
     queries: u64,
     /// The number of queries with the DO bit set.
     dnssec_ok: u64,
-    /// Requests by family and type.
+    /// The request counts by address family and record type.
     requests: [u64; 2 * TYPE_COUNT],
     /// A bit mask of the nonzero entries of `requests`.
     requested: u64,
-    /// The current run of responses with the same code and directive, and its length.
+    /// The response code, directive and count of the latest consecutive responses that share both
+    /// code and directive.
     responses: Option<(Rcode, &'static str, u64)>,
-    /// The number of batches since the last one with a query for this block.
+    /// The number of UDP batches since the last one with a query for this server block.
     idle: u32,
 }
 
-/// The number of batches without a query after which a block's tally is dropped, because a reload
-/// may have removed the block.
+/// The number of UDP batches without a query after which a worker drops its counters for a server
+/// block, because a reload may have removed the block.
 const MAX_IDLE_BATCHES: u32 = 1024;
 
 const _: () = assert!(2 * TYPE_COUNT <= u64::BITS as usize, "each has a bit");
@@ -52,22 +54,22 @@ pub(crate) struct QuerySample {
     /// Whether the query arrived over IPv6.
     pub(crate) v6: bool,
     pub(crate) qtype: Rtype,
-    /// Whether DO is set.
+    /// Whether the query has the DNSSEC OK (DO) bit set.
     pub(crate) dnssec_ok: bool,
     /// The size of the query, in octets.
     pub(crate) request: usize,
     /// The size of the response, in octets.
     pub(crate) response: usize,
-    /// Code of the response, if there is one.
+    /// The response code, or `None` if no response was sent.
     pub(crate) rcode: Option<Rcode>,
     /// Directive that answered.
     pub(crate) plugin: &'static str,
-    /// The query's own duration; `None` to use that of the batch.
+    /// The time taken to answer the query; `None` to use the duration of its whole UDP batch.
     pub(crate) duration: Option<Duration>,
 }
 
 impl WorkerMetrics {
-    /// Records one UDP query for the block that owns `metrics`.
+    /// Records one UDP query for the server block that owns `metrics`.
     #[inline]
     pub(crate) fn observe(&mut self, metrics: &Arc<BlockMetrics>, count: QuerySample) {
         let is_same = |tally: &BlockTally| Arc::ptr_eq(&tally.metrics, metrics);
@@ -187,7 +189,8 @@ impl BlockTally {
         }
     }
 
-    /// Adds the current run of equal responses to the shared metrics.
+    /// Adds the count of the latest consecutive responses with the same code and directive to the
+    /// shared metrics.
     fn flush_responses(&mut self) {
         if let Some((rcode, plugin, count)) = self.responses.take() {
             let rcode = rcode.mnemonic().unwrap_or("other");

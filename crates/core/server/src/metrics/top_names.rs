@@ -14,7 +14,7 @@ use portolan_proto::{Name, Query};
 /// A sampler that counts the most frequently queried names while a viewer keeps polling it.
 #[derive(Debug, Default)]
 pub(crate) struct TopNames {
-    /// Whether sampling is on.
+    /// Whether query names are being sampled, because a viewer polled them recently.
     is_watched: AtomicBool,
     samples: Mutex<NameSamples>,
 }
@@ -22,7 +22,7 @@ pub(crate) struct TopNames {
 /// The sampled name counts and the state of the sampling rate limit.
 #[derive(Debug, Default)]
 struct NameSamples {
-    /// The time at which sampling stops unless it is polled again.
+    /// The time at which sampling stops unless a viewer polls the top names again.
     until: Option<Instant>,
     /// The end of the current rate-limit period.
     period_end: Option<Instant>,
@@ -89,14 +89,15 @@ impl TopNames {
     }
 }
 
-/// Sampling stops this long after the last poll.
+/// The time for which query names are still sampled after a viewer last polled the top names.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum number of queries sampled in one [`PERIOD`]. Sampling a query costs more than
-/// answering it, and batches are small as long as the server keeps up.
+/// The maximum number of queries sampled in one [`PERIOD`]. The limit is needed because sampling a
+/// query costs more than answering it, and UDP receive batches are small as long as the server
+/// keeps up.
 const MAX_SAMPLES_PER_PERIOD: u64 = 10;
 
-/// The length of a rate-limit period.
+/// The length of one period of the rate limit on query name sampling.
 const PERIOD: Duration = Duration::from_millis(10);
 
 /// The maximum number of distinct names that are counted.

@@ -26,12 +26,12 @@ pub struct QueryTotals {
 }
 
 impl Families {
-    /// Returns the totals of all queries counted in these families.
+    /// Returns the totals of all queries counted in these metrics.
     pub fn totals(&self) -> QueryTotals {
         self.added_to(QueryTotals::default())
     }
 
-    /// Returns `totals` plus the queries counted in these families.
+    /// Returns `totals` plus the queries counted in these metrics.
     pub fn added_to(&self, mut totals: QueryTotals) -> QueryTotals {
         totals.rejected += self.pending_rejected.get();
         for family in self.responses.collect() {

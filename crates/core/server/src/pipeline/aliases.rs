@@ -81,19 +81,19 @@ pub(crate) fn with_question(message: &[u8], query: &Query<'_>, question: &[u8]) 
     [header, question, rest].concat()
 }
 
-/// Returns the rewritten form of the CNAME `target`, or `None` if no rule changes it.
+/// Returns the rewritten form of the CNAME `target`, or `None` if no rewrite rule changes it.
 pub(crate) fn redirect(reverts: &[Arc<dyn ResponseRewriter>], target: &Name) -> Option<Name> {
     let other = reverts.iter().rev().find_map(|it| it.redirect(target));
     other.filter(|other| other != target)
 }
 
-/// Returns whether any of the rules can rewrite CNAME targets.
+/// Returns whether any of the response rewriters can change CNAME targets.
 pub(crate) fn may_redirect(reverts: &[Arc<dyn ResponseRewriter>]) -> bool {
     reverts.iter().any(|revert| revert.redirects())
 }
 
-/// Rewrites the first CNAME target that a rule matches, and returns the response up to that record
-/// with the new target to chase. Returns `None` if no target changes.
+/// Rewrites the first CNAME target that a rewrite rule matches, and returns the response up to that
+/// record with the new target to resolve. Returns `None` if no target changes.
 pub(crate) fn redirected(
     reverts: &[Arc<dyn ResponseRewriter>],
     message: &Message,
@@ -122,5 +122,5 @@ pub(crate) fn is_answered_by_cname(qtype: Rtype) -> bool {
     matches!(qtype, Rtype::CNAME | Rtype::ANY)
 }
 
-/// The maximum number of CNAMEs followed from one stage to another.
+/// The maximum number of CNAMEs that one query follows from one directive's answer to another's.
 pub(crate) const MAX_ALIASES: u8 = 8;

@@ -16,8 +16,8 @@ use crate::pipeline::pending::PendingQuery;
 use crate::pipeline::received::{ReceivedMessage, ServerState};
 use crate::{DnsRequest, RewrittenQuery, RuntimeBlock};
 
-/// Returns the first follow-up query that a response filter requests. `response` is `None` if the
-/// upstreams failed.
+/// Returns the first follow-up query that a response filter such as `dns64` requests, or `None` if
+/// no filter does. `response` is `None` if the upstreams failed.
 fn requested_follow_up(
     block: &RuntimeBlock,
     request: &DnsRequest<'_>,
@@ -69,7 +69,7 @@ impl QueryContext<'_> {
         }
     }
 
-    /// Processes `next` in place of the client's query.
+    /// Processes the follow-up query `next` in place of the client's query.
     fn run_follow_up(&mut self, next: RewrittenQuery) -> QueryProgress {
         let mut message = with_question(self.received.message, self.query, &next.question);
         write_flags(&mut message, next.flags);

@@ -33,7 +33,7 @@ pub(crate) enum HandleResult {
     /// The first message of a zone transfer is in the buffer, and more follow.
     Transfer(Box<OutgoingTransfer>),
     /// The query has to wait, usually for an upstream. If it is known to have missed the cache, its
-    /// question is in the `missed` buffer.
+    /// question has been stored in the caller's `missed` argument.
     Resolve(Box<PendingQuery>),
 }
 
@@ -129,8 +129,8 @@ pub(crate) fn handle(
     }
 }
 
-/// Continues a batched message according to its fast-path result. A fast-path response is already
-/// in the buffer.
+/// Continues handling one message of a UDP batch, according to the result of the fast path. If the
+/// fast path answered it, the response is already in the buffer.
 pub(crate) fn continue_after_fast_path<'m>(
     batch: &FastPathContext<'_>,
     fast_path: FastPathResult<'_>,
@@ -192,7 +192,8 @@ fn forward(
     }
 }
 
-/// Runs a waiting query through its block again, because a source may have its name by now.
+/// Runs a waiting query through its server block again, because a record source may provide the
+/// queried name by now.
 pub(crate) fn retry(
     shared: &ServerState,
     block: &Arc<RuntimeBlock>,

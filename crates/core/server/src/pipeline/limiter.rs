@@ -35,7 +35,7 @@ pub(crate) struct QueryLimiter {
     max_permits: usize,
     /// The maximum number of queries of one client.
     per_client: usize,
-    /// The time for which a query cannot be evicted.
+    /// The time after its arrival during which a waiting query cannot be evicted.
     grace: Duration,
     state: Mutex<LimiterState>,
 }
@@ -45,7 +45,7 @@ pub(crate) struct QueryLimiter {
 struct LimiterState {
     /// The permits in use by all clients.
     permits: PermitCount,
-    /// The number of queries in each client bucket.
+    /// The number of waiting queries in each hash bucket of client addresses.
     clients: Box<[PermitCount]>,
     /// The waiting queries by ID, which is their order of arrival.
     queries: BTreeMap<u64, WaitingQuery>,
@@ -65,7 +65,7 @@ struct PermitCount {
 struct WaitingQuery {
     /// The time at which the query arrived.
     since: Instant,
-    /// The index of the client's bucket.
+    /// The index of the hash bucket that counts this client's queries.
     client: usize,
     /// The number of permits that the query holds.
     size: usize,
@@ -157,7 +157,7 @@ impl QueryLimiter {
 }
 
 impl LimiterState {
-    /// Returns the query count of a client bucket.
+    /// Returns the number of waiting queries in one hash bucket of client addresses.
     fn client(&self, client: usize) -> PermitCount {
         self.clients.get(client).copied().unwrap_or_default()
     }

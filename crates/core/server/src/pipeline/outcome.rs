@@ -24,7 +24,8 @@ pub(crate) struct QueryOutcome {
     pub(crate) kind: OutcomeKind,
 }
 
-/// The outcomes that follow-up queries and traces treat specially.
+/// The kinds of query outcome that need special handling by follow-up queries, such as those of
+/// `dns64`, and by query traces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutcomeKind {
     Other,
@@ -61,7 +62,7 @@ impl QueryOutcome {
         self.plugin.is_empty() || matches!(self.rcode, None | Some(Rcode::REFUSED))
     }
 
-    /// Reports the outcome to the block's metrics and logs.
+    /// Reports the outcome to the server block's metrics and logs.
     pub(crate) fn report(
         &self,
         hooks: &BlockHooks,
@@ -109,8 +110,8 @@ pub(crate) fn event<'a>(
     }
 }
 
-/// Passes an event to the block's hooks. Metrics are updated directly, or accumulated in the
-/// worker's `tallies` if given.
+/// Passes a query event to the server block's logs and metrics. Metrics are updated directly, or
+/// accumulated in the UDP worker's `tallies` if given.
 pub(crate) fn observe(
     hooks: &BlockHooks,
     event: &QueryEvent<'_>,

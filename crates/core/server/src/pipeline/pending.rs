@@ -35,7 +35,7 @@ pub(crate) struct PendingQuery {
     aliases: u8,
     /// Whether the client's query had a valid TSIG signature.
     is_signed: bool,
-    /// The directive that answers.
+    /// The name of the directive that answers the query.
     plugin: &'static str,
     /// Local CNAMEs that lead to `target`.
     chain: Vec<Rrset>,
@@ -43,8 +43,8 @@ pub(crate) struct PendingQuery {
     target: Option<Name>,
     /// The condition to wait for before the query is processed again.
     condition: Option<WaitCondition>,
-    /// The queries that this one replaces, innermost first. The last is the client's original
-    /// query.
+    /// The queries from which this one was derived by rewriting or by following CNAMEs, most recent
+    /// first. The last is the client's original query.
     originals: Vec<OriginalQuery>,
     /// The TSIG signer for the response.
     signing: Option<Box<ResponseSigner>>,
@@ -54,7 +54,7 @@ pub(crate) struct PendingQuery {
     may_follow_up: bool,
 }
 
-/// A query that a block received and replaced with another, kept so that the response can be
+/// A query that a server block received and replaced with another, kept so that the response can be
 /// converted back.
 #[derive(Clone, Debug)]
 pub(crate) struct OriginalQuery {
@@ -132,8 +132,8 @@ impl PendingQuery {
         self
     }
 
-    /// Records that this query follows a CNAME or referral with which the stage `plugin` answered
-    /// `sent`.
+    /// Records that this query resolves the target of a CNAME or referral, which the directive
+    /// `plugin` returned for the query `sent`.
     pub(crate) fn chased_from(
         mut self: Box<Self>,
         plugin: &'static str,
@@ -162,7 +162,8 @@ impl PendingQuery {
         self
     }
 
-    /// Completes when the block's query timeout expires. Never completes if the block has none.
+    /// Completes when the server block's query timeout expires. Never completes if the block has no
+    /// timeout.
     pub(crate) async fn timed_out(&self) {
         match self.origin().0.query_timeout() {
             Some(timeout) => sleep_until((self.received_at + timeout).into()).await,
@@ -170,7 +171,7 @@ impl PendingQuery {
         }
     }
 
-    /// Returns the block that received the client's original query, and that message.
+    /// Returns the client's original query message and the server block that received it.
     fn origin(&self) -> (&Arc<RuntimeBlock>, &[u8]) {
         match self.originals.last() {
             Some(sent) => (&sent.block, &sent.message),
@@ -210,7 +211,8 @@ impl PendingQuery {
         self.message.get(question).unwrap_or_default()
     }
 
-    /// Returns the message with its reception details.
+    /// Returns the query message with the details of how it was received, such as the client's
+    /// address.
     pub(crate) fn received(&self) -> ReceivedMessage<'_> {
         ReceivedMessage {
             message: &self.message,
@@ -226,15 +228,16 @@ impl PendingQuery {
     }
 }
 
-/// Returns the number of permits for a message of `octets` octets.
+/// Returns the number of query limiter permits that a message of `octets` octets needs.
 fn permits_for_size(octets: usize) -> usize {
     octets / OCTETS_PER_PERMIT + 1
 }
 
-/// The inline capacity for a message, in octets. Most queries fit.
+/// The size up to which a pending query's message is stored without a heap allocation, in octets.
+/// Most queries fit.
 const INLINE_MESSAGE_SIZE: usize = 80;
 
-/// The message size, in octets, that costs one additional permit.
+/// The message size, in octets, that costs a pending query one additional limiter permit.
 const OCTETS_PER_PERMIT: usize = 4 << 10;
 
 #[cfg(test)]

@@ -60,8 +60,8 @@ impl QueryRunner {
     }
 
     /// Spawns a task that finishes a pending query and passes its response to `respond`. `started`
-    /// is an exchange that the inline forwarder has begun, if any. The response is SERVFAIL if the
-    /// query gets no permit, is evicted or times out.
+    /// is the upstream exchange that the UDP worker has already begun, if any. The response is
+    /// SERVFAIL if the query gets no limiter permit, is evicted or times out.
     pub(crate) fn spawn(
         &self,
         shared: &Arc<ServerState>,
@@ -113,19 +113,20 @@ impl QueryRunner {
     }
 }
 
-/// Yields so that all ready queries finish together, and the task that they wake can send several
-/// responses at once. A large response does not yield, because no limit covers its memory until it
-/// is handed off, and a thousand could wait at once.
+/// Yields to the runtime so that all ready queries finish together, and the sending task can send
+/// several responses at once. Does not yield for a large response, because no limit covers its
+/// memory until it is handed to that task, and a thousand could wait at once.
 async fn let_others_finish(response: &[u8]) {
     if response.len() < LARGE_RESPONSE_SIZE {
         tokio::task::yield_now().await;
     }
 }
 
-/// The size in octets from which a response is handed off without yielding.
+/// The size in octets from which a response is passed to the sending task without first yielding to
+/// other tasks.
 const LARGE_RESPONSE_SIZE: usize = 4096;
 
-/// The error for a query that exceeded its block's timeout.
+/// The error message for a query that exceeded its server block's timeout.
 const TIMEOUT_MESSAGE: &str = "the query exceeded the timeout set by 'cancel'";
 
 /// Writes SERVFAIL for a query that got no permit or was evicted, and counts the rejection.

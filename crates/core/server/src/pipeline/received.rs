@@ -35,7 +35,7 @@ pub(crate) struct ReceivedMessage<'a> {
     pub(crate) tcp_idle: u16,
     /// The time at which the message was read.
     pub(crate) now: Instant,
-    /// A time no later than that at which the table snapshot for this query was taken.
+    /// A lower bound on the time at which the record table snapshot for this query was taken.
     pub(crate) snapshot_time: Instant,
     /// The number of CNAMEs that were followed from the client's question to this one.
     pub(crate) aliases: u8,

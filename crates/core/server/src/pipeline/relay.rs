@@ -84,7 +84,8 @@ fn head(query: &Query<'_>, message: &Message) -> ResponseHeader {
     }
 }
 
-/// Returns whether to set AD: the upstream set it and the client requested it (RFC 6840 §5.8).
+/// Returns whether to set the AD flag, which is the case if the upstream set it and the client
+/// requested it (RFC 6840 §5.8).
 fn authentic(query: &Query<'_>, message: &Message) -> bool {
     let wanted = query.dnssec_ok() || query.flags.has(Flags::AUTHENTIC_DATA);
     wanted && message.flags().has(Flags::AUTHENTIC_DATA)

@@ -27,8 +27,8 @@ use crate::pipeline::writer::{NO_SIZE_LIMIT, ResponseParams};
 use crate::pipeline::{QueryContext, QueryProgress, writer};
 use crate::{ResponseRewriter, RuntimeBlock, Stage, StageResult, local};
 
-/// A negative response that is used if no later stage has the name, with the directive that
-/// produced it.
+/// A negative response that is sent only if no later directive has the queried name, with the
+/// directive that produced it.
 type FallbackDenial = Option<(&'static str, DecodedReply)>;
 
 /// Runs the stages of a server block for one query, and writes the response.
@@ -58,8 +58,8 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Prepares for a response that is post-processed with `reverts`. It is written without a size
-    /// limit and truncated afterwards.
+    /// Returns this runner set up for a response that is post-processed with `reverts`. The
+    /// response is written without a size limit and truncated afterwards.
     pub(crate) fn with_rewriters(self, reverts: &'a [Arc<dyn ResponseRewriter>]) -> Self {
         let params = ResponseParams {
             limit: NO_SIZE_LIMIT,
@@ -72,7 +72,7 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Runs the stages in order, then applies any rules for CNAME targets.
+    /// Runs the query stages in order, then applies any rewrite rules for CNAME targets.
     pub(crate) fn run(&self, out: &mut Vec<u8>, missed: &mut Option<Question>) -> QueryProgress {
         let progress = self.run_all(out, missed);
         if may_redirect(self.reverts) {
@@ -85,7 +85,8 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Runs the early stages, zones, local layers, resolver and late stages until one answers.
+    /// Tries the early query stages, the zones, the record table, the resolver and the late stages,
+    /// in that order, until one answers.
     fn run_all(&self, out: &mut Vec<u8>, missed: &mut Option<Question>) -> QueryProgress {
         let query = self.query;
         if !self.block.has_handler() || matches!(query.qtype, Rtype::AXFR | Rtype::IXFR) {
@@ -212,8 +213,9 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Runs the zone stages, whose zones include the local names within them. During startup, an
-    /// NXDOMAIN is delayed or gets a short TTL.
+    /// Answers from the server block's zones, which include the local names within them. Returns
+    /// `None` if the query goes on to the next stage. During startup, an NXDOMAIN is delayed or
+    /// gets a short TTL.
     fn run_zones(&self, denial: &mut FallbackDenial, out: &mut Vec<u8>) -> Option<QueryProgress> {
         let zones = self.block.zones();
         let done = self.run_stages(zones, denial, out)?;
@@ -253,7 +255,8 @@ impl<'a> StageRunner<'a> {
         }
     }
 
-    /// Writes a stage's reply, following it first if it consists only of CNAMEs.
+    /// Writes a query stage's reply. If the reply consists only of CNAMEs, their target is resolved
+    /// first.
     fn reply(
         &self,
         stage: &dyn Stage,
@@ -267,7 +270,7 @@ impl<'a> StageRunner<'a> {
         Done(self.write(stage.plugin(), reply, ede, out))
     }
 
-    /// Writes a stage's reply as it is.
+    /// Writes a query stage's reply to the response buffer without following its CNAMEs.
     fn write(
         &self,
         plugin: &'static str,
@@ -311,7 +314,7 @@ impl<'a> StageRunner<'a> {
 }
 
 /// Returns the reply's records if all are CNAMEs that should be followed for a query of type
-/// `qtype`.
+/// `qtype`, and `None` otherwise.
 fn cnames_to_follow(reply: &DecodedReply, qtype: Rtype) -> Option<Vec<Rrset>> {
     if reply.rcode != Rcode::NOERROR || matches!(qtype, Rtype::CNAME | Rtype::ANY) {
         return None;

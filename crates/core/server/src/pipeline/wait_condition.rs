@@ -8,14 +8,16 @@ use crate::StartupProgress;
 /// again.
 #[derive(Clone, Debug)]
 pub(crate) enum WaitCondition {
-    /// Sources that are still loading and may soon provide the name.
+    /// Record sources, such as Docker, that are still loading and may soon provide the queried
+    /// name.
     Sources(StartupProgress),
     /// DNSSEC signatures that are being computed. The token is cancelled when they are ready.
     Signatures(CancellationToken),
 }
 
 impl WaitCondition {
-    /// Waits until enough has changed that the query should be tried again.
+    /// Waits until the record sources have made progress or the signatures are ready, so that the
+    /// query should be tried again.
     pub(crate) async fn progress(&self) {
         match self {
             Self::Sources(startup) => startup.progress().await,

@@ -30,14 +30,14 @@ pub(crate) struct ResponseParams<'a> {
     pub(crate) ede: Option<(Ede, &'a str)>,
     /// The server identifier, if the client sent the NSID option.
     pub(crate) nsid: Option<&'a [u8]>,
-    /// Whether the CO flag is echoed.
+    /// Whether the EDNS Compact Answers OK (CO) flag is echoed (RFC 9824).
     pub(crate) compact_ok: bool,
 }
 
 /// The values for the synthetic SOA record in a negative response for a local name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NegativeSoaParams {
-    /// The offset of the zone apex within the absent name, in octets.
+    /// The offset of the zone apex within the name that the negative response is about, in octets.
     pub(crate) apex_offset: u16,
     /// The length of the zone apex, in octets.
     pub(crate) apex_length: usize,
@@ -83,9 +83,9 @@ impl<'a> ResponseParams<'a> {
 }
 
 impl NegativeSoaParams {
-    /// Computes the SOA values for a name that is absent from `layer`. The SOA's owner is the
-    /// layer's zone, or in the root zone the name itself, so that the response covers only that
-    /// name.
+    /// Computes the SOA values for a name that is absent from the record table layer `layer`. The
+    /// SOA's owner is the layer's zone. If that is the root zone, the owner is the name itself, so
+    /// that the response covers only that name.
     pub(crate) fn for_name(absent: &Qname, layer: &LocalLayer, serial: u32) -> Self {
         let length = absent.as_wire().len();
         let zone = layer

@@ -60,10 +60,10 @@ pub trait ErrorLog: Send + Sync {
     fn report(&self, query: &Query<'_>, rcode: Rcode, reason: &str);
 }
 
-/// A sink for the results of lookups in the local layers of a server block.
+/// A sink for the results of a server block's lookups in the record table.
 pub trait LookupLog: Send + Sync {
-    /// Records one lookup. `plugin` is the directive of the layer that has the name, or `None` if
-    /// no layer has it. Must not block.
+    /// Records one record table lookup. `plugin` is the directive that provides the name, or `None`
+    /// if the name was not found. Must not block.
     fn record_lookup(&self, qtype: Rtype, plugin: Option<&'static str>);
 }
 

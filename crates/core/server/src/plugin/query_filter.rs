@@ -13,11 +13,11 @@ pub trait QueryFilter: fmt::Debug + Send + Sync {
     /// Returns the name of the directive, for metrics and logs.
     fn plugin(&self) -> &'static str;
 
-    /// Decides what to do with a query.
+    /// Decides whether a query passes, is rejected or is rewritten.
     fn check(&self, request: &DnsRequest<'_>) -> FilterVerdict;
 
-    /// Returns whether the filter has access rules that also apply to the other names in a
-    /// response.
+    /// Returns whether the filter has access rules that apply not only to the queried name, but
+    /// also to the other names in a response.
     fn controls_access(&self) -> bool {
         false
     }

@@ -17,14 +17,14 @@ pub trait ResponseFilter: fmt::Debug + Send + Sync {
     /// so for clients that request DNSSEC this cannot wait for [`finish`](Self::finish).
     fn select_records(&self, _: &DnsRequest<'_>, _: &mut ZoneAnswer) {}
 
-    /// Returns whether the filter may send a follow-up query after seeing the response to this
-    /// request.
+    /// Returns whether the filter may send a second query after seeing the response to this
+    /// request, as `dns64` does.
     fn may_follow_up(&self, _: &DnsRequest<'_>) -> bool {
         false
     }
 
-    /// Returns a follow-up query whose response replaces the current one, or `None` to keep it. The
-    /// current response is `None` if the upstreams failed.
+    /// Returns a follow-up query whose response replaces the current response, or `None` to keep
+    /// the current one. The `Message` argument is `None` if the upstreams failed.
     fn follow_up(&self, _: &DnsRequest<'_>, _: Option<&Message>) -> Option<RewrittenQuery> {
         None
     }

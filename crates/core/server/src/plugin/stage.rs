@@ -15,14 +15,14 @@ pub trait Stage: fmt::Debug + Send + Sync {
     /// Returns the name of the directive, for metrics and logs.
     fn plugin(&self) -> &'static str;
 
-    /// Returns whether the stage passes on every query of class IN and a type other than ANY, so
-    /// that the fast path may skip it.
+    /// Returns whether this stage never answers class IN queries of types other than ANY, so that
+    /// the UDP fast path may skip it.
     fn allows_fast_path(&self) -> bool {
         false
     }
 
-    /// Returns a predicate for the few names that the stage must see even though it allows the fast
-    /// path.
+    /// Returns a predicate for the few names that must reach this stage although the UDP fast path
+    /// otherwise skips it, or `None` if there are no such names.
     fn fast_path_exception(&self) -> Option<fn(&Qname) -> bool> {
         None
     }
@@ -50,7 +50,7 @@ pub trait Stage: fmt::Debug + Send + Sync {
         false
     }
 
-    /// Answers a query or passes it on.
+    /// Answers a query or passes it on to the next stage.
     fn answer(&self, request: &DnsRequest<'_>) -> StageResult;
 }
 
@@ -66,11 +66,12 @@ pub enum StageResult {
     Delayed(DecodedReply, Duration),
     /// No response is to be sent.
     NoResponse,
-    /// A negative response that is used only if no later stage has the name.
+    /// A negative response that is sent only if no later stage can answer for the queried name.
     Denied(DecodedReply),
     /// A partial response whose CNAME or referral must be followed.
     Chase(Chase),
-    /// The query must be retried once the job has computed the missing signatures.
+    /// The answer lacks DNSSEC signatures. The query must be retried once the job has computed
+    /// them.
     Unsigned(SigningJob),
     /// The stage failed with this error message.
     Failed(String),
@@ -91,7 +92,7 @@ pub struct Chase {
 /// The kind of record that leads from a response to another name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChaseKind {
-    /// A CNAME. Any stage may have its target.
+    /// A CNAME, whose target may be answered by any directive of the server block.
     Alias,
     /// A delegation. The names below it are resolved through upstreams.
     Referral,

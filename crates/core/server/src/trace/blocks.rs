@@ -14,9 +14,9 @@ use crate::{
 
 /// Instrumented copies of a listener's server blocks, used to trace a query without side effects.
 pub(super) struct TracedBlocks {
-    /// The routes from zones to the copies.
+    /// The routes from zones to the instrumented copies of the server blocks.
     pub(super) routing: ListenerRouting,
-    /// Each original block with its copy.
+    /// Each original server block with its instrumented copy.
     blocks: Vec<(Arc<RuntimeBlock>, Arc<RuntimeBlock>)>,
 }
 
@@ -32,11 +32,12 @@ pub struct TraceStep {
 /// The effect of one query filter or stage on a traced query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// The directive passes the query on.
+    /// The directive passes the query on to the next directive.
     Passes,
     /// The directive answers, refuses or drops the query.
     Decides,
-    /// The directive denies the name, unless a later stage has it.
+    /// The directive gives a negative response, which is sent unless a later directive has the
+    /// name.
     Denies,
     /// The directive replaces the queried name with this one.
     Rewrites(Name),
@@ -79,7 +80,7 @@ impl TracedBlocks {
         }
     }
 
-    /// Returns the original block of `copy`.
+    /// Returns the original server block of the instrumented `copy`.
     pub(super) fn original(&self, copy: &Arc<RuntimeBlock>) -> Option<&Arc<RuntimeBlock>> {
         let mut blocks = self.blocks.iter();
         let found = blocks.find(|(_, it)| Arc::ptr_eq(it, copy));
@@ -139,8 +140,8 @@ impl TraceRecorder {
         std::mem::take(&mut *self.steps.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Returns the name and type that reached the stages, if the block has filters that can change
-    /// them.
+    /// Returns the queried name and type after rewriting, or `None` if the server block has no
+    /// query filters that can change them.
     pub(super) fn effective_question(&self) -> Option<(Name, Rtype)> {
         self.question
             .lock()

@@ -6,29 +6,30 @@ use portolan_table::{LayerId, LayerLookup, TableSnapshot};
 use crate::local::{ChainEnd, LocalLookup};
 use crate::{LocalLayer, local};
 
-/// The result of looking up a traced query in all local layers of its block.
+/// The result of looking up a traced query in all record table layers of its server block.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LocalTrace {
-    /// The result of each layer, in lookup order.
+    /// The result for each record table layer, in lookup order.
     pub layers: Vec<LayerTrace>,
-    /// The layer that contains the name, or that determines the response for an unknown name.
+    /// The record table layer that contains the name, or that determines the response for an
+    /// unknown name.
     pub decider: Option<LayerId>,
-    /// The result at the end of any CNAME chain; `None` if no layer contains the name.
+    /// The result at the end of any CNAME chain; `None` if no record table layer contains the name.
     pub end: Option<LocalTraceResult>,
     /// The targets of the CNAME chain, in order.
     pub aliases: Vec<Name>,
 }
 
-/// The result of looking up a traced query in one local layer.
+/// The result of looking up a traced query in one layer of the record table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LayerTrace {
-    /// The ID of the layer.
+    /// The ID of the record table layer.
     pub layer: LayerId,
-    /// The directive that the layer belongs to.
+    /// The directive whose records the table layer holds.
     pub plugin: &'static str,
-    /// Whether the layer is consulted for this name and type.
+    /// Whether the record table layer is consulted for the queried name and type.
     pub serves: bool,
-    /// Whether the layer contains the name.
+    /// Whether the record table layer contains the queried name.
     pub has_name: bool,
 }
 

@@ -42,13 +42,14 @@ impl RuntimeBlock {
         any_answers(self.zones(), name, qtype)
     }
 
-    /// Returns whether a layer is searched for a name.
+    /// Returns whether the record table layer `layer` is searched for this name and type.
     pub fn searches(&self, layer: LayerId, name: &Name, qtype: Rtype) -> bool {
         let mut layers = self.local().iter();
         layers.any(|it| it.layer == layer && it.serves(&name.into(), qtype))
     }
 
-    /// Returns the layer that answers for a name, and its records if it has the type.
+    /// Returns the record table layer that answers for a name, or `None` if none has it. The RRset
+    /// is included if the name itself has records of type `qtype`.
     pub fn local_answer<'a>(
         &'a self,
         snapshot: &'a TableSnapshot,
@@ -74,7 +75,8 @@ fn any_answers(stages: &[Arc<dyn Stage>], name: &Name, qtype: Rtype) -> bool {
     !stages.is_empty() && with_request(name, qtype, answers) == Some(true)
 }
 
-/// Calls `f` with a query from this host.
+/// Calls `f` with a simulated UDP query from localhost. Returns `None` if that query does not
+/// parse.
 fn with_request<T>(name: &Name, qtype: Rtype, f: impl FnOnce(&DnsRequest<'_>) -> T) -> Option<T> {
     let message = query(name, qtype);
     let query = Query::read(&message).ok()?;

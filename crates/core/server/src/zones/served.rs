@@ -15,7 +15,7 @@ use tokio::sync::watch;
 pub struct ServedZones {
     /// The zones that queries are answered from.
     current: Arc<ArcSwap<ZoneMap>>,
-    /// The most recently published version.
+    /// The version of the zones that was most recently published for transfers and NOTIFY.
     versions: watch::Sender<Arc<ZoneMap>>,
 }
 

@@ -22,8 +22,8 @@ pub struct TransferHandler {
     pub zones: ServedZones,
     /// The change history of the zones, for IXFR.
     pub journals: Arc<ArcSwap<JournalSet>>,
-    /// Zones within these are always sent in full, because a client may have got different records
-    /// with the same serial from another server.
+    /// Zones at or below these names are always sent in full (AXFR), because a client may have
+    /// received different records with the same serial from another server.
     pub always_axfr: Vec<Name>,
     /// Decides whether a zone may be transferred to a client address with a TSIG key.
     pub is_allowed: Box<AccessCheck>,

@@ -10,10 +10,10 @@ use crate::counts::is_reverse;
 use crate::snapshot::LayerLookupParams;
 use crate::{LayerId, LayerOptions, LayerStats, NameHistory, wire};
 
-/// The builder's counters and name index for one layer.
+/// The table builder's counters and name index for one layer of the record table.
 pub(super) struct LayerState {
     pub(super) options: LayerOptions,
-    /// The recent names, which are shared with the snapshots.
+    /// The layer's recently removed names and the parents of its names, shared with the snapshots.
     pub(super) history: Arc<NameHistory>,
     /// The number of rows of all sources.
     rows: usize,
@@ -21,12 +21,12 @@ pub(super) struct LayerState {
     names: usize,
     /// The number of owners that are reverse names.
     reverse_names: usize,
-    /// The number of wildcards, by the wire length of their parent.
+    /// The number of wildcard names, keyed by the wire length of their parent name.
     wildcards: BTreeMap<usize, usize>,
     /// The number of owners below each ancestor name. A key that is not itself an owner is an empty
     /// non-terminal (RFC 4592 §2.2.2).
     below: HashMap<Name, u32, RandomState>,
-    /// The number of rows that are not in any RRset.
+    /// The number of records that are stored but not served, such as standby records.
     hidden: usize,
 }
 
@@ -44,7 +44,8 @@ impl LayerState {
         }
     }
 
-    /// Registers a new owner. Ancestors that begin to exist are added to `stale`.
+    /// Registers a new owner name. Ancestor names that begin to exist are added to `stale`, so that
+    /// their entries are rewritten.
     pub(super) fn add_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
         self.history.record_added(owner);
         self.names += 1;
@@ -63,7 +64,8 @@ impl LayerState {
         }
     }
 
-    /// Unregisters an owner. Ancestors that may cease to exist are added to `stale`.
+    /// Unregisters an owner name. Ancestor names that may cease to exist are added to `stale`, so
+    /// that their entries are rewritten.
     pub(super) fn remove_owner(&mut self, owner: &Name, stale: &mut Vec<Name>) {
         self.history.record_removed(owner);
         self.names -= 1;
@@ -89,7 +91,7 @@ impl LayerState {
         }
     }
 
-    /// Whether there are owners below a name.
+    /// Returns whether any name below `name` has records in this table layer.
     pub(super) fn has_below(&self, name: &Name) -> bool {
         self.below.contains_key(name)
     }
@@ -98,8 +100,8 @@ impl LayerState {
         !self.wildcards.is_empty()
     }
 
-    /// Updates the totals for one owner. `before` and `after` are its numbers of rows and of hidden
-    /// rows.
+    /// Updates the layer's totals for one changed owner name. `before` and `after` each hold its
+    /// number of records and how many of them are not served.
     pub(super) fn recount(&mut self, before: (usize, usize), after: (usize, usize)) {
         self.rows = self.rows + after.0 - before.0;
         self.hidden = self.hidden + after.1 - before.1;

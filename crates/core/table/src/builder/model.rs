@@ -33,9 +33,9 @@ proptest! {
 enum TableAction {
     /// Replaces the rows of a source.
     Apply(SourceChange),
-    /// Adds a layer, or changes its wildcard depth.
+    /// Adds a table layer, or changes how many labels its wildcards match.
     Add(LayerId, WildcardDepth),
-    /// Removes a layer.
+    /// Removes a table layer.
     Remove(LayerId),
     /// Publishes the pending changes.
     Publish,
@@ -66,10 +66,10 @@ struct ReferenceModel {
     rows: BTreeMap<(LayerId, RecordSource), Vec<RecordRow>>,
 }
 
-/// The rows of one layer by the labels of their owner, last label first.
+/// The records of one table layer, keyed by the labels of their owner name, last label first.
 type RowsByOwner<'a> = BTreeMap<Vec<Vec<u8>>, Vec<&'a RecordRow>>;
 
-/// A table and its model.
+/// A record table and the reference model that a property test compares it with.
 struct TableAndModel {
     table: Arc<RecordTable>,
     builder: TableBuilder,
@@ -145,7 +145,7 @@ impl TableAndModel {
         Ok(())
     }
 
-    /// Compares the statistics and explanations with the model.
+    /// Compares the table's statistics and per-record explanations with the reference model.
     fn check_stats(&self) -> Result<(), TestCaseError> {
         let stats = self.builder.stats();
         let zones: Vec<RowsByOwner<'_>> = LAYERS.iter().map(|&id| self.model.zone(id)).collect();
@@ -172,7 +172,8 @@ impl TableAndModel {
         self.check_name_counts()
     }
 
-    /// Compares the name counts with a recount, and the listing with the explanations.
+    /// Compares the table's name counts with a recount, and its record listing with the per-name
+    /// explanations.
     fn check_name_counts(&self) -> Result<(), TestCaseError> {
         let (mut names, mut origins) = (BTreeSet::new(), BTreeMap::new());
         for ((_, source), rows) in &self.model.rows {
@@ -209,7 +210,7 @@ impl TableAndModel {
 }
 
 impl ReferenceModel {
-    /// The rows of one layer by owner.
+    /// Returns the records of one table layer, by owner name.
     fn zone(&self, layer: LayerId) -> RowsByOwner<'_> {
         let mut zone = RowsByOwner::new();
         for ((of, _), rows) in &self.rows {
@@ -323,7 +324,7 @@ fn dump(snapshot: &TableSnapshot) -> Vec<OwnedLookup> {
     found
 }
 
-/// The question at an index of a dump.
+/// Describes the question whose result is at `index` in the output of `dump`.
 fn question(index: usize) -> String {
     let (qnames, types) = (qnames(), QTYPES.len());
     let qname = &qnames[index / types % qnames.len()];
@@ -407,7 +408,7 @@ fn row() -> impl Strategy<Value = RecordRow> {
     prop_oneof![6 => real, 1 => select(qnames()).prop_map(RecordRow::placeholder)]
 }
 
-/// The layers. The second one does not exist at first.
+/// The table layers that the tests use. The second one does not exist at first.
 const LAYERS: [LayerId; 2] = [LayerId(0), LayerId(9)];
 
 /// The types that the tests query.

@@ -8,25 +8,26 @@ use crate::packed::PackedRows;
 use crate::snapshot::HashSlot;
 use crate::{LayerId, NameCounts, RecordSource};
 
-/// A slab of all sources, which assigns each a reusable number.
+/// A slab of all record sources, which assigns each a reusable number.
 #[derive(Default)]
 pub(super) struct SourceRegistry {
-    /// Number of each source.
+    /// The slab number assigned to each record source.
     numbers: BTreeMap<Arc<SourceKey>, u32>,
     slots: Vec<Option<SourceState>>,
     /// The numbers that can be reused.
     free: Vec<u32>,
 }
 
-/// The unique identity of a source: its layer and description.
+/// The unique identity of a record source: its table layer and description.
 type SourceKey = (LayerId, RecordSource);
 
 /// The builder's bookkeeping for one source.
 struct SourceState {
     key: Arc<SourceKey>,
-    /// The hash slots of the source's owners, sorted. Two owners may share a slot.
+    /// The sorted hash slots of the names for which the source has records. Two names may share a
+    /// slot.
     hash_slots: Box<[HashSlot]>,
-    /// The number of the source's owners that are not reverse names.
+    /// The number of names for which the source has records, excluding reverse names.
     names: usize,
 }
 
@@ -55,7 +56,7 @@ impl SourceRegistry {
         self.numbers.get(&(layer, source.clone())).copied()
     }
 
-    /// Registers a source without owners and returns its number.
+    /// Registers a record source that has no names yet, and returns its number.
     fn open(&mut self, layer: LayerId, source: RecordSource) -> u32 {
         let key = Arc::new((layer, source));
         let slot = SourceState {
@@ -83,7 +84,7 @@ impl SourceRegistry {
         }
     }
 
-    /// Returns the sources of a layer.
+    /// Returns the record sources of one table layer.
     pub(super) fn of_layer(&self, layer: LayerId) -> Vec<RecordSource> {
         // `RecordSource::Inline` sorts first, so it starts the range.
         self.numbers
@@ -106,7 +107,7 @@ impl SourceRegistry {
             .collect()
     }
 
-    /// Stores the hash slots of a source's owners and returns the previous ones.
+    /// Stores the hash slots of a source's owner names and returns the previous ones.
     pub(super) fn replace(&mut self, number: u32, hash_slots: Box<[HashSlot]>) -> Box<[HashSlot]> {
         match self.slots.get_mut(index(number)) {
             Some(Some(slot)) => std::mem::replace(&mut slot.hash_slots, hash_slots),

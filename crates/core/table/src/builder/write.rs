@@ -15,7 +15,7 @@ use crate::{LayerId, NameChange, wire};
 
 /// The new rows of one changed source.
 struct SourceRows {
-    /// Number of the source.
+    /// The source's number in the `SourceRegistry`.
     source: u32,
     rows: PackedRows,
 }
@@ -31,34 +31,35 @@ struct RowRef {
     at: u32,
 }
 
-/// One source's new rows for one owner, or the withdrawal of its rows.
+/// One source's new records for one owner name, or the withdrawal of its records for that name.
 struct OwnerUpdate<'a> {
-    /// Part of the owner's hash.
+    /// The part of the owner name's hash that is its sort key within the shard.
     tag: u16,
-    /// The owner.
+    /// The owner name in wire form.
     owner: &'a [u8],
-    /// Number of the source.
+    /// The source's number in the `SourceRegistry`.
     source: u32,
     /// The source's rows for the owner; empty if it has withdrawn them.
     rows: &'a [RowRef],
 }
 
-/// The working state for writing the pending changes of one layer.
+/// The working state for writing the pending changes of one table layer into the next snapshot.
 struct LayerWriter<'a> {
     id: LayerId,
     /// The new rows of the changed sources.
     changed: &'a [SourceRows],
     layer: &'a mut LayerState,
-    /// The total number of names in all layers, without reverse names.
+    /// The total number of names in all table layers, without reverse names.
     names: usize,
-    /// The ancestors whose existence or wildcard may have changed.
+    /// The ancestor names to rewrite, because their existence or the wildcard below them may have
+    /// changed.
     stale: Vec<Name>,
     /// The owners that were added or removed: name, source number, and whether it was added.
     change_log: ChangeLog<(Name, u32, bool)>,
 }
 
 impl TableBuilder {
-    /// Writes all pending changes into the draft.
+    /// Writes all pending changes into the draft of the next snapshot.
     pub(super) fn write_pending(&mut self) {
         for (id, changes) in std::mem::take(&mut self.pending) {
             // The layer is put back at the end.
@@ -80,7 +81,8 @@ impl TableBuilder {
         }
     }
 
-    /// Writes the new rows of some sources of one layer into the draft.
+    /// Writes the new records of the `changed` sources of one table layer into the draft of the
+    /// next snapshot.
     fn write(&mut self, id: LayerId, layer: &mut LayerState, changed: &[SourceRows]) {
         let mut row_refs: Vec<RowRef> =
             Vec::with_capacity(changed.iter().map(|changed| changed.rows.len()).sum());
@@ -148,7 +150,7 @@ impl TableBuilder {
         self.refresh(id, layer, stale);
     }
 
-    /// Applies edits to one shard of the draft.
+    /// Applies edits to one shard in the draft of the next snapshot.
     fn replace(&mut self, number: u16, edits: &[ShardEdit]) {
         if !edits.is_empty() {
             let octets = self.draft.shard(number).rebuilt(edits);
@@ -317,8 +319,8 @@ impl<'a> LayerWriter<'a> {
             .collect()
     }
 
-    /// Returns the edit that applies `items` to one owner, or `None` if the sources' claims are
-    /// unchanged.
+    /// Returns the shard edit that applies `items` to one owner name, or `None` if no source's
+    /// records for it change.
     fn edit(&mut self, shard: ShardView<'_>, items: &[OwnerUpdate<'_>]) -> Option<ShardEdit> {
         let OwnerUpdate { tag, owner, .. } = *items.first()?;
         let at = shard.position(tag, owner).ok();
@@ -371,7 +373,8 @@ impl<'a> LayerWriter<'a> {
         })
     }
 
-    /// Updates the layer's counters, the change log and the stale ancestors for one changed owner.
+    /// Updates the table layer's counters, the change log and the list of ancestors to rewrite for
+    /// one changed owner name.
     fn count(
         &mut self,
         owner: &Name,
@@ -401,7 +404,8 @@ impl<'a> LayerWriter<'a> {
     }
 }
 
-/// Returns a withdrawal for each source in `previous` that has a claim on the record at `at`.
+/// Returns an empty update for each source in `previous` that has records for the name at index
+/// `at` of the shard, which withdraws those records.
 fn dropped<'a>(
     shard: ShardView<'a>,
     at: usize,
@@ -433,7 +437,7 @@ fn dropped<'a>(
     sources.into_iter().map(item).collect()
 }
 
-/// Returns the claims of one layer. `claims` must be sorted.
+/// Returns the part of `claims` that belongs to one table layer. `claims` must be sorted.
 fn of_layer<'a, 'c>(claims: &'a [RowClaim<'c>], layer: LayerId) -> &'a [RowClaim<'c>] {
     let start = claims.partition_point(|claim| claim.layer < layer);
     let end = claims.partition_point(|claim| claim.layer <= layer);

@@ -13,17 +13,17 @@ use super::{
 /// The replacement for one name's record in a shard.
 #[derive(Debug)]
 pub(crate) struct ShardEdit {
-    /// Part of the owner's hash.
+    /// The part of the owner name's hash that is its sort key within the shard.
     pub(crate) tag: u16,
     pub(crate) owner: Name,
     /// The new entries; empty if the name is removed.
     pub(crate) entries: Vec<u8>,
     pub(crate) provenance: Provenance,
-    /// The encoded claims, if the provenance is [`Provenance::PerRow`].
+    /// The encoded records with their sources, if the provenance is [`Provenance::PerRow`].
     pub(crate) chunk: Vec<u8>,
 }
 
-/// A builder for the four sections of a new shard.
+/// A builder for a new shard of the record table, with one buffer for each of its four sections.
 #[derive(Default)]
 struct ShardBuilder {
     /// The index, with offsets relative to the start of the records.
@@ -61,7 +61,8 @@ impl ShardView<'_> {
         draft.finish()
     }
 
-    /// Splits `chunks` after the chunks of the given records, which must come first.
+    /// Splits the per-record source data `chunks` after the part that belongs to the given index
+    /// range. `chunks` must begin with that part.
     fn split_chunks(self, records: Range<usize>, chunks: &[u8]) -> (&[u8], &[u8]) {
         let provenances = self.provenances().get(records).unwrap_or_default();
         let per_row = provenances
@@ -76,8 +77,8 @@ impl ShardView<'_> {
 }
 
 impl ShardBuilder {
-    /// Copies a range of records from a shard. Their chunks must come first in `chunks`; the
-    /// remaining chunks are returned.
+    /// Copies a range of names from another shard. `chunks` must begin with their per-record source
+    /// data; the rest of it is returned.
     fn copy<'a>(&mut self, from: ShardView<'_>, range: Range<usize>, chunks: &'a [u8]) -> &'a [u8] {
         let slots = from.index().get(range.clone()).unwrap_or_default();
         let Some(start) = slots.first().map(offset_of) else {

@@ -91,7 +91,8 @@ impl Equivalent<Box<[u8]>> for CacheKeyRef<'_> {
     }
 }
 
-/// Returns the cache key of an RRset: its identity, or a SHA-256 digest of it if that is long.
+/// Returns the cache key of an RRset: its canonical `identity` bytes, or their SHA-256 digest if
+/// they are long.
 fn cache_key(set: &CanonicalRrset) -> Cow<'_, [u8]> {
     match set.identity() {
         octets if octets.len() <= MAX_KEY_BYTES => octets.into(),

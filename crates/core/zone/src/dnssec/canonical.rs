@@ -33,8 +33,8 @@ impl CanonicalRrset {
         }
     }
 
-    /// Replaces the contents with another RRset. `signer` is a digest of all other inputs to its
-    /// signatures.
+    /// Replaces the contents with another RRset. `signer` is a digest of all inputs to its
+    /// signatures other than the RRset itself.
     pub(super) fn fill(
         &mut self,
         signer: u64,

@@ -4,12 +4,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::key::ZoneKey;
 
-/// An explanation of why a key does not sign.
+/// An explanation of why a DNSSEC key is not used for signing, and how to activate it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InactiveKey {
-    /// A clause that names the key and its state.
+    /// The part of the error message that names the key and its state.
     pub cause: String,
-    /// A sentence with the command that makes the key sign.
+    /// The advice for the user, with the command that activates the key.
     pub remedy: String,
 }
 

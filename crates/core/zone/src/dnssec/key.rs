@@ -53,8 +53,8 @@ impl ZoneKey {
         u16::from_be_bytes([high, low])
     }
 
-    /// Returns how many of the key's timing events have passed. The key's state changes only when
-    /// this number does.
+    /// Returns how many of the key's scheduled times, such as `Publish` and `Activate`, have
+    /// passed. The key's state changes only when this number does.
     pub fn times_passed(&self, now: u32) -> usize {
         self.timing.passed(now)
     }

@@ -17,7 +17,8 @@ use super::key_file::DEFAULT_KEY_TTL;
 use super::timing::{KeyTiming, TimeSpan};
 use crate::master::{InputFile, ParseError, ParseErrorKind};
 
-/// The DNSKEY flags that a-healthy-dns uses. They are part of the DS digest (RFC 4034 §5.1.4).
+/// The DNSKEY flags of a PEM key, the same as the `a-healthy-dns` server uses. They are part of the
+/// DS digest (RFC 4034 §5.1.4).
 const FLAGS: u16 = 256;
 
 /// The protocol field of every DNSKEY record (RFC 4034 §2.1.2).

@@ -25,7 +25,7 @@ pub struct SignedZone {
 impl SignedZone {
     /// Signs all RRsets of `chained`. If the signer is unchanged, unchanged names keep their
     /// signatures from `before`. Returns `None` if the zone has no signer, signing fails, or
-    /// `evicted` returns `false`.
+    /// `is_wanted` returns `false`.
     pub fn new(
         chained: &Arc<Zone>,
         before: Option<&Self>,

@@ -24,9 +24,9 @@ pub struct Signer {
     pub(super) apex_sets: Vec<Rrset>,
     /// The validity period of a signature, in seconds.
     validity: u32,
-    /// The reason why signing is impossible, if it is.
+    /// The reason why signing is impossible, or `None` if it works.
     error: Option<SignError>,
-    /// The best key to activate, if none is active.
+    /// If no key is active, a description of the best key to activate and how to do so.
     inactive_key: Option<InactiveKey>,
     /// A digest of everything that makes the signed zone differ from the unsigned one.
     digest: u64,
@@ -41,8 +41,8 @@ pub struct SigningPolicy {
     pub is_compact: bool,
     /// Whether CDS and CDNSKEY records are published (RFC 7344).
     pub has_cds: bool,
-    /// Whether other servers rely on the serials. If so, each [`RENEWAL_PERIOD`] produces a new
-    /// version of the zone.
+    /// Whether other servers rely on the zone's SOA serials. If so, each [`RENEWAL_PERIOD`]
+    /// produces a new version of the zone.
     pub is_shared: bool,
     /// The maximum TTL of negative answers, in seconds.
     pub max_negative_ttl: u32,
@@ -61,7 +61,7 @@ pub enum SignError {
     /// The clock is so far behind that new signatures could already be expired.
     #[error("the system clock is earlier than the build time of this program")]
     Clock,
-    /// The signing operation failed.
+    /// Signing failed, usually because the system's random number generator did.
     #[error("the system's random number generator failed")]
     Random,
 }
@@ -337,10 +337,10 @@ const MIN_VALIDITY: u32 = 14 * 24 * HOUR;
 /// 4034 §3.1.5).
 const MAX_VALIDITY: u32 = 1 << 30;
 
-/// The minimum time by which a signature is renewed before half of its validity has passed, in
-/// seconds. The next version must reach the secondaries by then.
+/// The minimum lead time for renewing a signature, in seconds before the midpoint of its validity
+/// period. The next zone version must reach the secondaries by that midpoint.
 const MIN_RENEWAL_LEAD: u32 = RENEWAL_PERIOD + HOUR;
 
-/// The maximum time by which a signature is renewed before half of its validity has passed, in
-/// seconds.
+/// The maximum lead time for renewing a signature, in seconds before the midpoint of its validity
+/// period.
 const MAX_RENEWAL_LEAD: u32 = 12 * HOUR;

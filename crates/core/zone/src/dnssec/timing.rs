@@ -3,11 +3,13 @@
 /// The periods in which a key is published, signs, and is offered to the parent zone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct KeyTiming {
-    /// The period in the DNSKEY RRset, from `Publish` to `Delete`.
+    /// The period during which the key is in the DNSKEY RRset, from its `Publish` to its `Delete`
+    /// time.
     pub(super) published: TimeSpan,
     /// The signing period, from `Activate` to `Inactive`.
     pub(super) active: TimeSpan,
-    /// The period in the CDS and CDNSKEY RRsets, from `SyncPublish` to `SyncDelete`.
+    /// The period during which the key is in the CDS and CDNSKEY RRsets, from its `SyncPublish` to
+    /// its `SyncDelete` time.
     pub(super) synced: TimeSpan,
 }
 
@@ -31,7 +33,8 @@ impl KeyTiming {
         self.published.contains(now) || self.is_active(now)
     }
 
-    /// Returns how many of the timing events have passed.
+    /// Returns how many of the key's scheduled times, such as `Publish` and `Activate`, have passed
+    /// at `now`.
     pub(super) fn passed(&self, now: u32) -> usize {
         let times = [self.published, self.active, self.synced].map(|it| [it.from, it.until]);
         times

@@ -83,7 +83,8 @@ impl<'t> RdataParser<'_, 't> {
     }
 }
 
-/// Decodes hexadecimal digits in either case.
+/// Decodes upper- or lower-case hexadecimal digits, or returns `None` if `text` is not valid
+/// hexadecimal.
 pub(crate) fn hex(text: &str) -> Option<Vec<u8>> {
     HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }

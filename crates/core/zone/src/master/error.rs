@@ -59,7 +59,7 @@ pub enum ParseErrorKind {
     /// token.
     #[error("expected {0}, found '{1}'")]
     Expected(&'static str, String),
-    /// The record ends before the described value.
+    /// The record ends too early. Contains a description of the missing value.
     #[error("expected {0}, but the record ends here")]
     Missing(&'static str),
     /// An extra token follows the end of the record.
@@ -174,7 +174,8 @@ pub enum WarningKind {
     /// A string is enclosed in two pairs of quotes.
     #[error("a text has doubled quotes, which are read as single ones: remove one pair")]
     DoubledQuotes,
-    /// A digest has the first length in bytes, but its algorithm requires the second.
+    /// A digest has the wrong length for its algorithm. Contains the owner, the record type, and
+    /// the actual and the required length in bytes.
     #[error(
         "the digest in the {rtype} record of {0} has {2} bytes, but its algorithm requires {3}: \
          the record is ignored; copy the whole digest again",

@@ -32,17 +32,18 @@ pub(super) fn certificate(text: &str) -> Option<u16> {
     look_up(&CERTIFICATES, text).or_else(|| time::number(text))
 }
 
-/// Returns the number of a scheme of DSYNC (RFC 9859 §2.2).
+/// Parses the scheme of a DSYNC record into its number (RFC 9859 §2.2), or returns `None` if it is
+/// unknown.
 pub(super) fn scheme(text: &str) -> Option<u8> {
     look_up(&[("NOTIFY", 1)], text).or_else(|| time::number(text))
 }
 
-/// Returns the number of an IP protocol.
+/// Parses an IP protocol into its number, or returns `None` if it is unknown.
 pub(super) fn protocol(text: &str) -> Option<u8> {
     look_up(&[("tcp", 6), ("udp", 17)], text).or_else(|| time::number(text))
 }
 
-/// Returns the port of a service.
+/// Parses a service of a WKS record into its port number, or returns `None` if it is unknown.
 pub(super) fn port(text: &str) -> Option<u16> {
     look_up(&SERVICES, text).or_else(|| time::number(text))
 }

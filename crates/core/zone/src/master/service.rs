@@ -12,8 +12,8 @@ use crate::parameters::{
     ALPN, ECH, GROUPS, IPV4HINT, IPV6HINT, KEYS, MANDATORY, NO_DEFAULT_ALPN, PORT,
 };
 
-/// Reads the parameters up to the end of the record and appends them in the order
-/// of their keys (RFC 9460 §2.2).
+/// Reads the SVCB parameters up to the end of the record and appends them in the order of their
+/// keys (RFC 9460 §2.2).
 pub(crate) fn parameters(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErrorKind> {
     let mut parameters = BTreeMap::new();
     while data.peek().is_some() {
@@ -51,7 +51,7 @@ pub(crate) fn parameters(data: &mut RdataParser<'_, '_>) -> Result<(), ParseErro
     Ok(())
 }
 
-/// Converts the value of a parameter to wire format. Returns `None` if it is invalid.
+/// Converts the value of an SVCB parameter to wire format. Returns `None` if it is invalid.
 fn read_value(key: u16, is_numbered: bool, value: &[u8]) -> Option<Vec<u8>> {
     let octets: Vec<DecodedOctet> = unescape(value).collect::<Result<_, _>>().ok()?;
     let plain = || {
@@ -105,7 +105,8 @@ fn protocols(list: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Parses a parameter key from its name or from the form `key123`.
+/// Parses an SVCB parameter key from its name or from the form `key123`. Returns `None` if it is
+/// neither.
 fn key_of(text: &str) -> Option<u16> {
     let known = KEYS.iter().find(|(name, _)| *name == text);
     known

@@ -22,7 +22,8 @@ pub(super) fn means_apex(token: &Token<'_>, owner: &Name, apex: &Name) -> bool {
 }
 
 impl ParsedZone {
-    /// Drops the SOA record that was moved to the apex if the files contain a proper one too.
+    /// Drops a SOA record whose owner was corrected to the apex, if the files also contain a SOA
+    /// that is written at the apex.
     pub(super) fn prefer_proper_soa(&mut self, apex: &Name) {
         let Some(moved) = self.moved_soa else {
             return;

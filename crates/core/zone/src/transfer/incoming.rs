@@ -37,7 +37,8 @@ enum DecoderState {
         last: u32,
         /// The differences that are complete.
         steps: Vec<ZoneDiff>,
-        /// The difference being read. Its additions have begun if `added` is not empty.
+        /// The IXFR difference being read. Once its `added` list is not empty, further records are
+        /// additions.
         step: ZoneDiff,
     },
     /// A full transfer is complete.

@@ -41,7 +41,7 @@ pub struct TransferEncoder {
 /// The part of an outgoing transfer that has not been queued for writing yet.
 #[derive(Debug)]
 enum RemainingContent {
-    /// The names of a zone, starting at this key.
+    /// The zone's remaining names, starting at this name tree key.
     Names(Arc<Zone>, Vec<u8>),
     /// The remaining differences of an incremental transfer.
     Steps(std::vec::IntoIter<Arc<ZoneDiff>>),

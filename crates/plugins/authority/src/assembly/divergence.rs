@@ -11,8 +11,8 @@ use tracing::warn;
 
 use crate::problems::subject;
 
-/// The members whose content of one zone differs from this server's, with the first and the last
-/// time that they announced it.
+/// The cluster members whose copy of one zone differs from this server's, with the first and the
+/// last time that each announced the differing content.
 #[derive(Debug, Default)]
 pub(super) struct DivergentMembers(BTreeMap<Arc<str>, (Instant, Instant)>);
 
@@ -52,7 +52,8 @@ impl DivergentMembers {
     }
 }
 
-/// Describes a member that has other records in a zone than this one.
+/// Builds the problem report for a cluster member whose records in a zone differ from this
+/// server's.
 fn zone_differs(apex: &Name, member: &str, plugin: &'static str) -> Problem {
     let title = format!(
         "The zone {} has different contents here and on {member}.",
@@ -69,23 +70,25 @@ fn zone_differs(apex: &Name, member: &str, plugin: &'static str) -> Problem {
         .with_lifetime(VERSION_LIFETIME)
 }
 
-/// Returns the subject of the problem that a member has with a zone.
+/// Returns the subject that identifies the problem report about a cluster member's differing copy
+/// of a zone.
 fn member_subject(apex: &Name, member: &str) -> String {
     format!("{} on {member}", subject(apex))
 }
 
 const ZONE_DIFFERS: ProblemKind = ProblemKind::warning("zone_differs");
 
-/// Members repeat their versions every second, so one that is silent for this long has left or no
-/// longer has the zone.
+/// The time after which a cluster member's announced zone version is stale. Members repeat their
+/// versions every second, so one that is silent for this long has left or no longer has the zone.
 const VERSION_LIFETIME: Duration = Duration::from_secs(30);
 
 /// The time that a member's zone content may differ, as it does while changes propagate, before a
 /// problem is raised.
 const DIVERGENCE_GRACE_PERIOD: Duration = Duration::from_mins(1);
 
-/// The time after which a member that has not repeated its version is forgotten.
+/// The time after which a cluster member that has not announced its zone version again is
+/// forgotten.
 const DIVERGENCE_EXPIRY: Duration = Duration::from_mins(2);
 
-/// The maximum number of divergent members tracked per zone.
+/// The maximum number of cluster members with differing content that are tracked per zone.
 const MAX_DIVERGENT_MEMBERS: usize = 256;

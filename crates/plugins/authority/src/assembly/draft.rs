@@ -8,7 +8,7 @@ use crate::directive_zones::SerialSource;
 
 /// A zone version that still needs a serial.
 pub(super) struct ZoneDraft<'z> {
-    /// The zone as its directive provides it.
+    /// The zone as its directive provides it, before local names are merged in.
     pub(super) base: &'z Zone,
     /// The zone with the local names merged in.
     pub(super) merged: &'z Zone,
@@ -24,7 +24,8 @@ pub(super) struct ZoneProvenance {
     /// The serial in the zone file. It is lower than the zone's after an edit that did not raise
     /// it.
     pub(super) file_serial: Option<u32>,
-    /// Whether the block has a source of local names for the zone.
+    /// Whether the server block has a source of local names, such as Docker, that can add names to
+    /// the zone.
     pub(super) takes_local_names: bool,
 }
 
@@ -43,7 +44,8 @@ impl ZoneDraft<'_> {
         self.base.rrset(self.base.apex(), Rtype::RRSIG).is_some()
     }
 
-    /// Returns the serial that the origin would provide after a restart.
+    /// Returns the serial written in the zone's file or, without a file, that of the unmerged zone.
+    /// A restart would begin from this serial.
     pub(super) fn written_serial(&self) -> u32 {
         let of_zone = || self.base.soa().serial;
         self.origin.file_serial.unwrap_or_else(of_zone)

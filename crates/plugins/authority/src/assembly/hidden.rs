@@ -9,10 +9,11 @@ use tracing::warn;
 
 use crate::problems::subject;
 
-/// The maximum number of hidden names that are reported.
+/// The maximum number of local names that are reported as overridden by a zone.
 const MAX_REPORTED: usize = 1_000;
 
-/// The local names of one server block that its zones hide, each reported as a problem.
+/// The local names of one server block that are not answered because a zone overrides them. Each is
+/// reported as a problem.
 #[derive(Default)]
 pub(super) struct HiddenNames {
     names: BTreeSet<Name>,
@@ -20,12 +21,13 @@ pub(super) struct HiddenNames {
 }
 
 impl HiddenNames {
-    /// Returns the names that are reported.
+    /// Returns the local names that are currently reported as overridden by a zone.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Name> {
         self.names.iter()
     }
 
-    /// Reports a name whose `claims` have no effect on a zone of the directive `plugin`.
+    /// Reports a local name whose records (`claims`) are not served because a zone of the directive
+    /// `plugin` overrides them.
     pub(super) fn insert(
         &mut self,
         name: &Name,
@@ -52,7 +54,7 @@ impl HiddenNames {
         }
     }
 
-    /// Clears the problem of a name, if it has one.
+    /// Clears the problem report for a name that a zone had overridden, if there is one.
     pub(super) fn remove(&mut self, name: &Name) {
         if self.names.remove(name) {
             self.reporter.clear(NAME_HIDDEN, &subject(name));
@@ -60,7 +62,8 @@ impl HiddenNames {
     }
 }
 
-/// Describes a local name that a zone keeps from being answered.
+/// Builds the problem report for a local name that is not answered because the zone `apex`
+/// overrides it.
 fn name_hidden(name: &Name, apex: &Name, plugin: &'static str) -> Problem {
     let (name, zone) = (subject(name), subject(apex));
     Problem::new(NAME_HIDDEN, &*name, format!("The local name {name} is hidden by the zone {zone}."))

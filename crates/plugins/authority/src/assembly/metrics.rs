@@ -7,21 +7,23 @@ use portolan_proto::Name;
 use portolan_zone::Zone;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-/// The zone metric families, labeled for one block. Clones are cheap and share their series.
+/// The Prometheus metric families for zones, labeled for one server block. Clones are cheap and
+/// share their series.
 #[derive(Clone, Debug)]
 pub(crate) struct ZoneMetrics {
     /// The number of records, by server, zone and view.
     records: IntGaugeVec,
     /// The SOA serial, by server, zone and view.
     serial: IntGaugeVec,
-    /// The reference count of each series. During a reload, the old and the new block both hold it.
+    /// The reference count of each metric series. During a reload, the old and the new server block
+    /// both hold the series.
     holders: Arc<Mutex<BTreeMap<ZoneLabels, usize>>>,
     /// The `server` and `view` labels: the block's first listener and its view.
     block: [String; 2],
 }
 
-/// The gauges of one zone. If several share a series, the last write wins, and the series is
-/// removed when the last one is dropped.
+/// The Prometheus gauges of one zone. If several instances share a series, the last write wins, and
+/// the series is removed when the last instance is dropped.
 #[derive(Debug)]
 pub(crate) struct ZoneGauges {
     families: ZoneMetrics,

@@ -15,9 +15,9 @@ use crate::zone::rebase;
 /// Tracks which of a block's local names have changed since they were last merged into its zones.
 pub(crate) struct LocalNameTracker {
     table: Arc<RecordTable>,
-    /// The block's layers, in lookup order.
+    /// The server block's record table layers, in lookup order.
     layers: Vec<LocalLayer>,
-    /// The zones that the layers serve.
+    /// The zones for which the record table layers answer.
     zones: ZoneCoverage,
     /// The alias zones, as pairs of the alias and the zone whose names it mirrors.
     aliases: Vec<(Name, Name)>,
@@ -73,13 +73,14 @@ impl LocalNameTracker {
         names
     }
 
-    /// Returns whether a layer can have names in a zone, whether or not it has any now.
+    /// Returns whether any record table layer can have names in the zone `apex`, whether or not it
+    /// has any now.
     pub(crate) fn overlap(&self, apex: &Name) -> bool {
         let is_reverse = apex.labels().last() == Some(&b"arpa"[..]);
         self.zones.overlaps(apex) || is_reverse && self.layers.iter().any(|layer| layer.is_hosts)
     }
 
-    /// Returns the RRsets that each layer provides for a name.
+    /// Returns the RRsets that each record table layer provides for a name.
     pub(crate) fn claims(&self, name: &Name) -> StageClaims {
         let mut claims = StageClaims::default();
         let Some(now) = &self.snapshot else {

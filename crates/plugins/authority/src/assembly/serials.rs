@@ -29,7 +29,7 @@ pub(crate) struct BlockSerials {
     reporter: ProblemReporter,
 }
 
-/// The serial state of one block that survives a reload.
+/// The SOA serial state of one server block's zones, which survives a reload.
 #[derive(Debug)]
 struct BlockSerialState {
     /// The serial assigned to each zone, by apex.
@@ -37,12 +37,14 @@ struct BlockSerialState {
     /// The highest serial reported by a secondary for each zone, which the next version must
     /// exceed.
     secondary_serials: BTreeMap<Name, u32>,
-    /// The secondaries that have answered for a zone since the start.
+    /// The secondaries that have answered a serial query since the start, each with the zone's
+    /// apex.
     answered: BTreeSet<(SocketAddr, Name)>,
     started: ClockReading,
 }
 
-/// The serial state of all blocks, indexed by their keys and views.
+/// The SOA serial state of all server blocks, indexed by each block's keys (zones and ports) and
+/// view.
 #[derive(Debug, Default)]
 pub(crate) struct SerialRegistry(Mutex<BTreeMap<String, Arc<Mutex<BlockSerialState>>>>);
 
@@ -53,7 +55,8 @@ struct ZoneSerial {
     /// The Unix time at which the serial last changed.
     changed_at: u32,
     mode: SerialMode,
-    /// Whether the next version should catch up with the clock even if the content is unchanged.
+    /// Whether the next version should advance the serial to the time-based value even if the
+    /// content is unchanged.
     catches_up: bool,
     divergent: DivergentMembers,
 }
@@ -63,7 +66,8 @@ struct ZoneSerial {
 enum SerialMode {
     /// An unmodified secondary zone uses the serial of its primary, even if that decreases.
     Primary,
-    /// The origin's serial, incremented when the content changes but that serial does not rise.
+    /// The serial from the zone's file or primary is used, and is incremented if the content
+    /// changes without that serial rising.
     Counter,
     Clock,
 }
@@ -137,7 +141,7 @@ impl BlockSerials {
         serial
     }
 
-    /// Returns the serial that queries see until the next version of a zone.
+    /// Returns the serial that queries see until the next version of a zone is published.
     pub(super) fn provisional(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> u32 {
         let (apex, origin_serial) = (zone.base.apex(), zone.base.soa().serial);
         match self.lock().assigned.get(apex) {
@@ -149,9 +153,9 @@ impl BlockSerials {
         }
     }
 
-    /// Returns whether a version must wait for the next second, because the current second's serial
-    /// may already be in use. That includes the second of the start, in which the previous process
-    /// may have ended.
+    /// Returns whether a new zone version must wait for the next second, because the time-based
+    /// serial of the current second may already be in use. That includes the second in which this
+    /// process started, since the previous process may have used it.
     pub(super) fn must_wait(&self, zone: &ZoneDraft<'_>, now: ClockReading) -> bool {
         let state = self.lock();
         let entry = state.assigned.get(zone.base.apex());
@@ -163,8 +167,8 @@ impl BlockSerials {
         is_used && self.transferred_clock_serial(zone, now).is_some()
     }
 
-    /// Makes the next version of a zone catch up with the clock, if the zone has secondaries that
-    /// cannot be queried. Returns whether it will.
+    /// Makes the next version of a zone advance its serial to the time-based value, if the zone has
+    /// secondaries whose serials cannot be queried. Returns whether it will.
     pub(super) fn catch_up(&self, apex: &Name) -> bool {
         self.lock().assigned.get_mut(apex).is_some_and(|entry| {
             entry.catches_up =
@@ -173,22 +177,24 @@ impl BlockSerials {
         })
     }
 
-    /// Returns whether this process has not assigned any serial for the block yet.
+    /// Returns whether this process has not assigned any serial for the server block yet.
     pub(super) fn is_unused(&self) -> bool {
         self.lock().assigned.is_empty()
     }
 
-    /// Returns the time at which the block was first served.
+    /// Returns the time at which the server block was first served.
     pub(super) fn started(&self) -> Instant {
         self.lock().started.instant
     }
 
-    /// Returns whether a secondary has answered for a zone since the start.
+    /// Returns whether the secondary `server` has answered a serial query for the zone `apex` since
+    /// the start.
     pub(super) fn has_answered(&self, server: SocketAddr, apex: &Name) -> bool {
         self.lock().answered.contains(&(server, apex.clone()))
     }
 
-    /// Records a secondary's answer, and returns whether its serial is ahead of the last version.
+    /// Records the serial that a secondary reported, and returns whether it is ahead of the zone's
+    /// last published version.
     pub(super) fn secondary_answered(
         &self,
         server: SocketAddr,
@@ -211,7 +217,7 @@ impl BlockSerials {
         own.is_some()
     }
 
-    /// Clears the problem of a zone's serial.
+    /// Clears the problem report that a zone's serial is too far ahead.
     pub(super) fn clear_problem(&self, apex: &Name) {
         self.reporter.clear(SERIAL_AHEAD, &problems::subject(apex));
     }
@@ -243,7 +249,8 @@ impl BlockSerials {
                 .is_some()
     }
 
-    /// Returns the serial that the clock gives a zone now, if the zone follows the clock.
+    /// Returns the time-based serial for a zone at `now`, or `None` if the zone does not use
+    /// time-based serials.
     fn clock_serial(
         &self,
         zone: &ZoneDraft<'_>,
@@ -271,8 +278,8 @@ impl BlockSerials {
             .filter(|_| !zone.has_signed_serial() && self.secondaries.any_for(zone.base.apex()))
     }
 
-    /// Reports a serial that a restart would lower, unnoticed by secondaries that cannot be
-    /// queried.
+    /// Raises a problem if a restart would lower the zone's serial and the zone has secondaries
+    /// whose serials cannot be queried. Clears the problem otherwise.
     fn report_lead(&self, zone: &ZoneDraft<'_>, serial: u32, clock: Option<u32>) {
         let apex = zone.base.apex();
         let safe = clock.map_or_else(|| zone.written_serial(), |it| it.wrapping_add(MAX_LEAD));
@@ -290,7 +297,8 @@ impl BlockSerials {
 }
 
 impl SerialRegistry {
-    /// Returns the serials of the block identified by `keys`, creating its state on first use.
+    /// Returns the serial assigner of the server block identified by `keys`, creating its state on
+    /// first use.
     pub(crate) fn for_block(
         &self,
         keys: String,
@@ -326,7 +334,7 @@ impl ZoneSerial {
     }
 
     /// Assigns and returns the serial for the zone's current content. `clock` is the minimum serial
-    /// if the zone follows the clock.
+    /// if the zone uses time-based serials, and `None` otherwise.
     fn renumber(&mut self, zone: &ZoneDraft<'_>, clock: Option<u32>) -> u32 {
         let (origin_serial, content) = (zone.base.soa().serial, zone.content());
         let is_plain_secondary =
@@ -381,10 +389,12 @@ fn serial_ahead(zone: &ZoneDraft<'_>, serial: u32) -> Problem {
 
 const SERIAL_AHEAD: ProblemKind = ProblemKind::warning("serial_ahead");
 
-/// 2026-01-01: the seconds since then are added to the serial of a zone that follows the clock.
+/// The Unix time of 2026-01-01. The seconds since then are added to the serial of a zone that uses
+/// time-based serials.
 const EPOCH: u32 = 1_767_225_600;
 
-/// The number of seconds by which a serial may be ahead of the clock before a problem is raised.
+/// The number of seconds by which a time-based serial may be ahead of the current time before a
+/// problem is raised.
 const MAX_LEAD: u32 = 86_400;
 
 #[cfg(test)]

@@ -19,11 +19,11 @@ use crate::coverage::ZoneCoverage;
 use crate::dnssec::signing::SignerFactory;
 use crate::transfer::secondaries::query_serials;
 
-/// Drives a block's zone assembler from all of its change sources.
+/// A driver that reassembles a server block's zones whenever one of their inputs changes.
 struct ZoneUpdater {
-    /// The assembler. Updates are serialized, so that the last one has seen all changes.
+    /// The zone assembler. Updates are serialized, so that the last one has seen all changes.
     assembler: Mutex<ZoneAssembler>,
-    /// The time at which the next version is due.
+    /// The time at which the next zone version is due, or `None` if none is pending.
     due: watch::Sender<Option<Instant>>,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -104,7 +104,7 @@ impl ZoneUpdater {
             }));
     }
 
-    /// Starts to query the secondaries for their serials.
+    /// Starts to query the secondary servers for the SOA serials of their zones.
     fn query_secondaries(self: &Arc<Self>, secondaries: Vec<(Arc<ZoneCoverage>, SocketAddr)>) {
         if secondaries.is_empty() {
             return;
@@ -126,8 +126,8 @@ impl ZoneUpdater {
             }));
     }
 
-    /// Queries a secondary until it has answered once for each zone, including those that appear
-    /// later.
+    /// Queries a secondary for its SOA serials until it has answered once for each zone, including
+    /// zones that appear later.
     async fn query_secondary(
         self: Arc<Self>,
         within: Arc<ZoneCoverage>,
@@ -155,8 +155,9 @@ impl ZoneUpdater {
         }
     }
 
-    /// Renumbers unchanged zones at growing intervals. A secondary that cannot be queried may be
-    /// ahead of the clock, and would otherwise stay stale until a change after the clock passed it.
+    /// Gives unchanged zones a new clock-based serial at growing intervals. A secondary that cannot
+    /// be queried may have a serial ahead of the clock, and would otherwise stay stale until the
+    /// zone changes after the clock has passed that serial.
     async fn catch_up(self: Arc<Self>) {
         let (started, configured) = (self.lock().started(), now());
         let times = (0..CATCH_UP_ROUNDS).map(|round| started + Duration::from_mins(1 << round));
@@ -200,7 +201,8 @@ impl TableObserver for ZoneUpdater {
     }
 }
 
-/// The time that the first version waits for the serials of the secondaries.
+/// The maximum time to wait for the secondaries' SOA serials before the first version of a zone is
+/// published.
 const FIRST_QUERY_WAIT: Duration = Duration::from_secs(1);
 
 /// The initial delay before a secondary is queried again. It doubles up to [`MAX_RETRY_DELAY`].
@@ -208,8 +210,8 @@ const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 const MAX_RETRY_DELAY: Duration = Duration::from_mins(1);
 
-/// The number of times that serials catch up with the clock: a minute after the start, and then
-/// whenever the uptime has doubled. The last time is after 11 days.
+/// The number of times that unchanged zones get a new serial from the clock: a minute after the
+/// start, and then whenever the uptime has doubled. The last time is after 11 days.
 const CATCH_UP_ROUNDS: u32 = 15;
 
 /// The delay before replaced zones are freed, by which time no query uses them.

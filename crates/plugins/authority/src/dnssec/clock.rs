@@ -8,8 +8,8 @@ pub fn now() -> u32 {
     unix_seconds(SystemTime::now())
 }
 
-/// Returns the earliest plausible current time, derived from the build time in RFC 3339. A clock
-/// that shows an earlier time is wrong.
+/// Returns the earliest plausible current time in Unix seconds, derived from `build_time`, an RFC
+/// 3339 timestamp. A clock that shows an earlier time is wrong.
 pub(super) fn earliest_plausible(build_time: &str) -> u32 {
     let built = humantime::parse_rfc3339_weak(build_time).map_or(FALLBACK_BUILD_TIME, unix_seconds);
     built.saturating_sub(TOLERANCE)

@@ -24,7 +24,8 @@ pub struct KeyFiles {
     pub(crate) error: Option<String>,
     /// The key's entry in the configuration.
     source: Located<DnssecKey>,
-    /// The metadata of the public and the private file at the last check.
+    /// The metadata of the public and the private key file at the last check, with `None` for an
+    /// inaccessible file.
     stamps: [Option<FileStamp>; 2],
 }
 
@@ -34,7 +35,7 @@ type FileStamp = (u64, u64, i64, i64);
 /// An error from loading a DNSSEC key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// A file cannot be read.
+    /// A key file cannot be read.
     #[error("{1}")]
     Unreadable(ErrorKind, String),
     /// The contents of a key file are invalid or do not fit the zone.
@@ -162,7 +163,8 @@ fn paths(key: &DnssecKey) -> [PathBuf; 2] {
     })
 }
 
-/// Returns the current metadata of both files, with `None` for one that cannot be accessed.
+/// Returns the current metadata of the public and the private key file, with `None` for one that
+/// cannot be accessed.
 fn stamps(key: &DnssecKey) -> [Option<FileStamp>; 2] {
     paths(key).map(|path| {
         let file = fs::metadata(path).ok()?;

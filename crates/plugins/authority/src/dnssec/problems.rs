@@ -15,7 +15,7 @@ pub(super) const BAD_DNSSEC_KEY: ProblemKind = ProblemKind::warning("bad_dnssec_
 pub(super) const BAD_NSEC3: ProblemKind = ProblemKind::warning("bad_nsec3");
 pub(super) const DNSSEC_KEY_EXPOSED: ProblemKind = ProblemKind::info("dnssec_key_exposed");
 
-/// Describes a zone for which no signatures can be made.
+/// Builds the problem report for a zone that cannot be signed.
 pub(super) fn cannot_sign(apex: &Name, error: SignError, key: Option<&InactiveKey>) -> Problem {
     let remedy = match (error, key) {
         (SignError::NoActiveKey, Some(key)) => key.remedy.as_str(),
@@ -31,7 +31,8 @@ pub(super) fn cannot_sign(apex: &Name, error: SignError, key: Option<&InactiveKe
         .with_remedy(remedy)
 }
 
-/// Describes a zone that was signed elsewhere, and whose signatures of `rtype` expired at `time`.
+/// Builds the problem report for a zone that was signed elsewhere, and whose signatures of `rtype`
+/// expired at `time`.
 pub(super) fn signatures_expired(
     apex: &Name,
     rtype: Rtype,
@@ -54,7 +55,8 @@ pub(super) fn signatures_expired(
         .with_zone(apex)
 }
 
-/// Describes a zone that was signed elsewhere, and whose NSEC3 records prove nothing.
+/// Builds the problem report for a zone that was signed elsewhere, and whose NSEC3 records cannot
+/// prove nonexistence.
 pub(super) fn bad_nsec3(apex: &Name, error: Nsec3Error, plugin: &'static str) -> Problem {
     let zone = subject(apex);
     let detail = match error {
@@ -86,14 +88,16 @@ fn sign_again(plugin: &str) -> &'static str {
     }
 }
 
-/// Describes a zone that is to be signed here, but already has signatures.
+/// Builds the problem report for a zone that this server should sign, but that already has
+/// signatures.
 pub(super) fn presigned(apex: &Name) -> Problem {
     unsigned(apex)
         .with_detail("The zone already has signatures, and is served with those.")
         .with_remedy("Serve the unsigned zone, or leave it out of the zones of 'dnssec'.")
 }
 
-/// Describes key files that cannot be used. `error` includes the location and the remedy.
+/// Builds the problem report for unusable DNSSEC key files. `error` includes the location and the
+/// remedy.
 pub(super) fn bad_key(stem: &str, error: &str) -> Problem {
     Problem::new(
         BAD_DNSSEC_KEY,
@@ -105,7 +109,7 @@ pub(super) fn bad_key(stem: &str, error: &str) -> Problem {
     .with_plugin("dnssec")
 }
 
-/// Describes a private key with too wide permissions.
+/// Builds the problem report for a private key file that is world-readable.
 pub(super) fn exposed_key(path: &str) -> Problem {
     Problem::new(
         DNSSEC_KEY_EXPOSED,

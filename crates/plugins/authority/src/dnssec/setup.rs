@@ -32,7 +32,8 @@ pub struct Dnssec {
     pub zones: Vec<Name>,
     /// The signing keys. Never empty.
     pub keys: Vec<Located<DnssecKey>>,
-    /// Whether denials are compact (RFC 9824). By default they come from the NSEC chain.
+    /// Whether to use compact denial of existence (RFC 9824). By default, nonexistence is proved
+    /// from the NSEC chain.
     pub is_compact: bool,
     /// Whether CDS and CDNSKEY records are published. Default no.
     pub has_cds: bool,
@@ -45,7 +46,7 @@ pub struct Dnssec {
 pub struct DnssecKey {
     /// The PEM file, or the path of BIND's two files without `.key` and `.private`.
     pub path: PathBuf,
-    /// The number of the algorithm, if the key is in a PEM file.
+    /// The DNSSEC algorithm number of a key in a PEM file, or `None` for BIND key files.
     pub pem_algorithm: Option<u8>,
 }
 
@@ -78,7 +79,7 @@ impl Dnssec {
     }
 }
 
-/// Describes the directive's effect on queries in one line.
+/// Returns a one-line description of the `dnssec` directive's effect on queries.
 pub fn note(dnssec: &Dnssec) -> String {
     format!("signs the zones within {}", list(&dnssec.zones))
 }

@@ -37,7 +37,8 @@ pub(crate) struct SigningServices {
     /// The state of each block that survives a reload.
     retained: Mutex<BTreeMap<String, Weak<RetainedSigning>>>,
     families: SigningMetrics,
-    /// The earliest plausible time, in Unix seconds.
+    /// The earliest plausible current time, in Unix seconds. A clock that shows an earlier time is
+    /// wrong.
     earliest: u32,
 }
 
@@ -87,7 +88,8 @@ struct KeyMaintenance {
     served: ServedZones,
     retained: Arc<RetainedSigning>,
     reporter: ProblemReporter,
-    /// The earliest plausible time, in Unix seconds.
+    /// The earliest plausible current time, in Unix seconds. A clock that shows an earlier time is
+    /// wrong.
     earliest: u32,
 }
 

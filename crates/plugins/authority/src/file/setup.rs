@@ -92,7 +92,8 @@ fn read_property(
     Ok(())
 }
 
-/// Parses `DURATION`, returning `None` for zero, which means never.
+/// Parses the `DURATION` of a reload interval. Zero yields `None`, which disables periodic
+/// reloading.
 pub(super) fn read_reload(
     words: &mut ArgumentCursor<'_>,
     scope: &mut DirectiveScope<'_>,

@@ -16,7 +16,8 @@ pub(crate) struct ExpiryMetrics {
     holders: Arc<Mutex<BTreeMap<ExpiryLabels, usize>>>,
 }
 
-/// One secondary zone's series of the expiry gauge. Dropping the last handle removes the series.
+/// A handle to one secondary zone's time series in the zone expiry gauge. Dropping the last handle
+/// removes the series.
 #[derive(Debug)]
 pub(crate) struct ExpiryGauge {
     all: ExpiryMetrics,

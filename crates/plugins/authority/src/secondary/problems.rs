@@ -24,14 +24,14 @@ pub(crate) const STORE_FAILS: ProblemKind = ProblemKind::warning("store_fails");
 pub(crate) struct RefreshError {
     /// The error of each primary, as text.
     pub(crate) cause: String,
-    /// The fix for the first error.
+    /// The suggested fix for the first primary's error.
     remedy: String,
     /// Whether all primaries that answered have a lower serial than the local zone.
     pub(crate) is_lower_serial: bool,
 }
 
 impl RefreshError {
-    /// Describes the failures of primaries, if there are any.
+    /// Combines the errors of the primaries into one. Returns `None` if `failures` is empty.
     pub(crate) fn from_failures(failures: &[(SocketAddr, PrimaryError)]) -> Option<Self> {
         let (server, first) = failures.first()?;
         let causes = failures
@@ -44,7 +44,7 @@ impl RefreshError {
         })
     }
 
-    /// Describes a primary whose serial is lower than that of the local zone.
+    /// Creates the error for a primary whose serial is lower than that of the local zone.
     pub(crate) fn serial_went_back(server: SocketAddr, serial: u32, copy: u32) -> Self {
         Self {
             cause: format!(
@@ -58,7 +58,8 @@ impl RefreshError {
         }
     }
 
-    /// Puts the failures of other primaries first, because one of them may have the current serial.
+    /// Prepends the `failures` of other primaries to this error, because one of those primaries may
+    /// have the current serial.
     pub(crate) fn after(self, failures: Option<Self>) -> Self {
         match failures {
             Some(Self { cause, remedy, .. }) => Self {
@@ -71,14 +72,14 @@ impl RefreshError {
     }
 }
 
-/// Describes a zone whose first transfer has neither ended nor failed.
+/// Builds the problem report for a secondary zone whose first transfer is still in progress.
 pub(crate) fn zone_loading(apex: &Name) -> Problem {
     zone_problem(ZONE_MISSING, apex, "is not loaded")
         .with_detail("Its first transfer has not finished. Queries for the zone get SERVFAIL.")
         .with_remedy("Wait if the zone is large. Otherwise, check that its primary is reachable.")
 }
 
-/// Describes a zone that has never been transferred.
+/// Builds the problem report for a secondary zone that has never been transferred.
 pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
     zone_problem(ZONE_MISSING, apex, "is not loaded")
         .with_detail(format!(
@@ -88,7 +89,8 @@ pub(crate) fn zone_not_loaded(apex: &Name, error: &RefreshError) -> Problem {
         .with_remedy(&*error.remedy)
 }
 
-/// Describes an expired zone, with the reason for the last failed refresh if there was one.
+/// Builds the problem report for an expired secondary zone, with the reason for the last failed
+/// refresh if there was one.
 pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem {
     let problem = zone_problem(ZONE_MISSING, apex, "has expired");
     match error {
@@ -104,7 +106,7 @@ pub(crate) fn zone_expired(apex: &Name, error: Option<&RefreshError>) -> Problem
     }
 }
 
-/// Describes a zone that is served although it cannot be refreshed.
+/// Builds the problem report for a secondary zone that is served although it cannot be refreshed.
 pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
     zone_problem(ZONE_STALE, apex, "cannot be refreshed")
         .with_detail(format!(
@@ -117,7 +119,7 @@ pub(crate) fn zone_stale(apex: &Name, error: &RefreshError) -> Problem {
         ))
 }
 
-/// Describes primaries that fail while another one works.
+/// Builds the problem report for primaries that fail while another one works.
 pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
     zone_problem(PRIMARY_FAILS, apex, "has a primary that fails")
         .with_detail(format!(
@@ -127,7 +129,7 @@ pub(crate) fn primary_fails(apex: &Name, error: &RefreshError) -> Problem {
         .with_remedy(&*error.remedy)
 }
 
-/// Describes a stored zone that cannot be loaded.
+/// Builds the problem report for a saved secondary zone that cannot be loaded from disk.
 pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> Problem {
     let remedy = match error {
         StoreError::Io(error) => store_remedy(error),
@@ -138,7 +140,7 @@ pub(crate) fn store_unreadable(apex: &Name, file: &Path, error: &StoreError) -> 
         .with_remedy(remedy)
 }
 
-/// Describes a zone that cannot be written to the store.
+/// Builds the problem report for a secondary zone that cannot be saved to disk.
 pub(crate) fn store_unwritable(apex: &Name, file: &Path, error: &io::Error) -> Problem {
     let consequence = "After a restart, the current copy is not served until a primary answers.";
     store_problem(apex, file, "cannot be written")

@@ -68,8 +68,8 @@ impl RefreshSchedule {
         self.expires = Some(now + seconds(times.expire));
     }
 
-    /// Schedules a retry after a failed refresh. `times` are those of the local zone; without them,
-    /// the retry uses exponential backoff.
+    /// Schedules a retry after a failed refresh. `times` are the SOA timers of the local zone;
+    /// without them, the retry uses exponential backoff.
     pub(crate) fn failed(&mut self, times: Option<&SoaTimes>, now: Instant) {
         let pause = match times {
             Some(times) => seconds(times.retry).max(MIN_REFRESH_INTERVAL),
@@ -79,8 +79,8 @@ impl RefreshSchedule {
         self.next = now + pause;
     }
 
-    /// Shortens the wait, so that the end of a problem does not go unnoticed for the whole REFRESH
-    /// or RETRY time.
+    /// Brings the next refresh forward, so that the end of a problem does not go unnoticed for the
+    /// whole SOA REFRESH or RETRY time.
     pub(crate) fn check_again_soon(&mut self, now: Instant) {
         self.next = self.next.min(now + MAX_BACKOFF);
     }

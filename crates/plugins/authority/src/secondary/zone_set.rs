@@ -69,8 +69,8 @@ impl SecondaryZoneSet {
     /// not queried for all of them at once.
     pub(crate) const MAX_CONCURRENT_QUERIES: usize = 16;
 
-    /// Creates the set without sending any query. `previous` returns the state that a zone had
-    /// before a reload, which is served immediately.
+    /// Creates the set of secondary zones without sending any query. `previous` returns the state
+    /// that a zone had before a reload, which is served immediately.
     pub(crate) fn new(
         zones: Vec<Name>,
         primaries: Vec<PrimaryServer>,

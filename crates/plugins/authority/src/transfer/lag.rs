@@ -16,7 +16,8 @@ use super::notify_target::NotifyTarget;
 use crate::clock::now;
 use crate::primary::{PrimaryError, PrimaryServer};
 
-/// The time that a secondary has to fetch a version.
+/// The time that a secondary has to transfer an announced zone version before its serial is
+/// checked.
 const GRACE: Duration = Duration::from_secs(30);
 
 /// The shortest pause between two checks of a stale secondary. It doubles up to [`MAX_PAUSE`].
@@ -30,7 +31,8 @@ const MAX_QUERIES: usize = 16;
 /// The apex of a zone and the index of a secondary.
 type LagCheckKey = (Name, usize);
 
-/// The pending checks of all secondaries.
+/// The pending checks of whether secondaries have transferred the zone versions that they
+/// acknowledged.
 #[derive(Debug, Default)]
 pub(crate) struct LagChecks {
     checks: BTreeMap<LagCheckKey, LagCheck>,
@@ -54,13 +56,14 @@ struct LagCheck {
     expected: u32,
     /// The newest acknowledged serial.
     latest: u32,
-    /// The last pause, if the secondary is stale.
+    /// The last delay between two serial checks of a stale secondary, or `None` if it is not known
+    /// to be stale.
     pause: Option<Duration>,
 }
 
 impl LagChecks {
-    /// Schedules a check. A later version does not postpone it, or a zone that keeps changing
-    /// would never be checked.
+    /// Schedules a check of the secondary's serial after it acknowledged a NOTIFY. A later zone
+    /// version does not postpone the check, or a zone that keeps changing would never be checked.
     pub(crate) fn acknowledged(&mut self, key: LagCheckKey, serial: u32, now: Instant) {
         let check = self
             .checks
@@ -74,7 +77,7 @@ impl LagChecks {
         self.checks.retain(|(apex, _), _| is_served(apex));
     }
 
-    /// Runs the checks until one has a result. This is cancel safe.
+    /// Runs the serial checks of the secondaries until one has a result. This is cancel safe.
     pub(crate) async fn next(
         &mut self,
         secondaries: &[NotifyTarget],
@@ -121,8 +124,8 @@ impl LagChecks {
         self.checks.values().filter_map(|check| check.due).min()
     }
 
-    /// Handles the answer to a check. Returns `None` if it is inconclusive or the check was
-    /// dropped.
+    /// Handles a secondary's answer to a serial check. Returns `None` if it is inconclusive or the
+    /// check was dropped.
     fn answered(
         &mut self,
         key: &LagCheckKey,

@@ -33,10 +33,10 @@ pub(crate) struct ZoneNotifier {
     secondaries: Vec<NotifyTarget>,
     /// The counter `portolan_notifies_total`, with the labels direction and result.
     count: IntCounterVec,
-    /// The reason why a secondary, by index, has given no valid answer, if it is more than a
-    /// timeout.
+    /// For each secondary, by index, the reason why it has not validly answered a NOTIFY. Plain
+    /// timeouts are not recorded.
     errors: BTreeMap<usize, NotifyError>,
-    /// Checks that secondaries fetch what they acknowledge.
+    /// Checks that secondaries transfer the zone versions whose NOTIFY they acknowledged.
     lag: LagChecks,
     reporter: ProblemReporter,
     queue: NotifyQueue,
@@ -137,7 +137,7 @@ impl ZoneNotifier {
         }
     }
 
-    /// Sends the messages that are due, and reports secondaries that have not answered.
+    /// Sends the NOTIFY messages that are due, and reports secondaries that have not answered.
     async fn send_due(&mut self) {
         while let Some(next) = self.queue.next(now(), rand::random()) {
             let notice = match next {

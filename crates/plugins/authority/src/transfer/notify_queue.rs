@@ -20,22 +20,23 @@ use tokio::time::Instant;
 /// secondary has been fixed.
 #[derive(Debug, Default)]
 pub(crate) struct NotifyQueue {
-    /// The state for each apex and index of a secondary.
+    /// The NOTIFY progress for each pair of zone apex and secondary index.
     by_zone: BTreeMap<(Name, usize), NotifyState>,
 }
 
 /// The progress of notifying one secondary about one zone.
 #[derive(Clone, Copy, Debug)]
 struct NotifyState {
-    /// The time of the next message, or `None` if none is pending.
+    /// The time at which the next NOTIFY is due, or `None` if none is pending.
     due: Option<Instant>,
-    /// The number of messages sent for the current version.
+    /// The number of NOTIFY messages sent for the current zone version.
     sent: u32,
     /// The ID of the last message, until it is answered.
     awaited: Option<u16>,
-    /// The time of the first unanswered message, for any version.
+    /// The time of the first unanswered NOTIFY for any zone version, or `None` if all were
+    /// answered.
     unanswered_since: Option<Instant>,
-    /// The earliest time at which the next version may be announced.
+    /// The earliest time at which a NOTIFY for the next zone version may be sent.
     not_before: Instant,
 }
 
@@ -86,7 +87,7 @@ impl NotifyQueue {
         self.by_zone.values().filter_map(|state| state.due).min()
     }
 
-    /// Returns the next message that is due, with the ID `id`. An `Err` names a zone and a
+    /// Returns the next NOTIFY that is due, with the message ID `id`. An `Err` names a zone and a
     /// secondary that has answered none of the attempts.
     pub(crate) fn next(
         &mut self,
@@ -148,18 +149,19 @@ impl NotifyQueue {
         }
     }
 
-    /// Returns the delay before a failed version is announced again. It grows with the number of
-    /// zones, so that a dead secondary with thousands of zones causes little traffic.
+    /// Returns the delay before a failed NOTIFY is repeated. It grows with the number of zones, so
+    /// that a dead secondary with thousands of zones causes little traffic.
     fn retry(&self) -> Duration {
         let count = u32::try_from(self.by_zone.len()).unwrap_or(u32::MAX);
         MIN_RETRY_DELAY.max(RETRY_PER_ZONE.saturating_mul(count))
     }
 }
 
-/// The minimum delay before a failed version is announced again.
+/// The minimum delay before a failed NOTIFY is repeated.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// The contribution of each zone and secondary to the retry delay.
+/// The time that each pair of zone and secondary adds to the delay before a failed NOTIFY is
+/// repeated.
 const RETRY_PER_ZONE: Duration = Duration::from_millis(100);
 
 /// The minimum time between NOTIFY messages for successive versions. The secondary still gets the

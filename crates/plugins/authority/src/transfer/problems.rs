@@ -23,7 +23,8 @@ pub(crate) enum NotifyError {
 }
 
 impl fmt::Display for NotifyError {
-    /// Writes the rest of a sentence about the secondary.
+    /// Writes the error as a phrase that continues a sentence whose subject is the secondary
+    /// server.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unsent(error) => write!(f, "cannot be sent to: {error}"),
@@ -34,7 +35,7 @@ impl fmt::Display for NotifyError {
     }
 }
 
-/// Describes a secondary that does not acknowledge NOTIFY.
+/// Builds the problem report for a secondary that does not acknowledge NOTIFY.
 pub(crate) fn notify_fails(apex: &Name, secondary: &NotifyTarget, error: &NotifyError) -> Problem {
     let remedy = match error {
         NotifyError::Unsent(_) if secondary.source.is_some() => {
@@ -59,7 +60,8 @@ pub(crate) fn notify_fails(apex: &Name, secondary: &NotifyTarget, error: &Notify
         .with_remedy(remedy)
 }
 
-/// Describes a secondary that has acknowledged the version `expected`, and has `found` or none.
+/// Builds the problem report for a secondary that has acknowledged the serial `expected`, but
+/// serves the serial `found` or lacks the zone.
 pub(crate) fn secondary_stale(
     apex: &Name,
     server: SocketAddr,
@@ -85,7 +87,7 @@ pub(crate) fn secondary_stale(
         )
 }
 
-/// Returns the subject of the problems that a secondary has with a zone.
+/// Returns the label under which the problems of one secondary with one zone are reported.
 pub(crate) fn secondary_subject(apex: &Name, server: SocketAddr) -> String {
     format!("{} at {server}", subject(apex))
 }

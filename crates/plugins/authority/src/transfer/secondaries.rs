@@ -14,9 +14,11 @@ use crate::primary::{PrimaryError, PrimaryServer};
 /// The clients that may transfer the zones of a block.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BlockSecondaries {
-    /// The servers that `to` lists by address, each with the zones that it may transfer.
+    /// The servers that the `transfer` directive's `to` lists by address, each with the zones that
+    /// it may transfer.
     pub(crate) servers: Vec<(Arc<ZoneCoverage>, SocketAddr)>,
-    /// The zones for which `to` has `*` or a network, whose secondaries cannot be queried.
+    /// The zones that `transfer` allows to `*` or to a network, so that their secondaries have no
+    /// known address to query.
     pub(crate) unlisted: ZoneCoverage,
 }
 
@@ -41,7 +43,7 @@ impl BlockSecondaries {
         Self { servers, unlisted }
     }
 
-    /// Returns whether the block transfers nothing.
+    /// Returns whether the server block allows no zone transfers.
     pub(crate) fn is_empty(&self) -> bool {
         self.servers.is_empty() && self.unlisted.is_empty()
     }

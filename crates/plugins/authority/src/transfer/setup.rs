@@ -27,7 +27,8 @@ pub const FORM: DirectiveForm = DirectiveForm::new("transfer [ZONES...]")
 /// The settings of one `transfer` directive, which controls outgoing zone transfers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transfer {
-    /// The directive applies to all zones within these. Defaults to the server block's zones.
+    /// The directive applies to all zones at or below these names. Defaults to the server block's
+    /// zones.
     pub zones: Vec<Name>,
     /// The clients that may transfer the zones. Never empty.
     pub to: Vec<TransferGrant>,
@@ -55,7 +56,7 @@ pub enum TransferClients {
     Server(SocketAddr),
 }
 
-/// Describes the directive's effect on queries in one line.
+/// Returns a one-line description of the `transfer` directive's effect on queries.
 pub fn note(transfer: &Transfer) -> String {
     format!(
         "serves zone transfers for zones within {}",

@@ -53,7 +53,8 @@ pub(crate) fn setup(
     Some(Located::new(erratic, &directive.name.position))
 }
 
-/// Parses `[AMOUNT]`.
+/// Parses the optional `AMOUNT` argument, which sets how often `erratic` drops, truncates or delays
+/// a response.
 fn amount(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     if words.remaining() == 0 {
         return Ok(DEFAULT_AMOUNT);
@@ -61,7 +62,7 @@ fn amount(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     words.count("an amount")
 }
 
-/// The default amount, which affects every other query.
+/// The default `AMOUNT` of an `erratic` fault, which affects every other query.
 const DEFAULT_AMOUNT: u32 = 2;
 
 /// The maximum delay. No client waits longer, and delayed responses hold resources.

@@ -43,7 +43,7 @@ pub(crate) fn setup(
     rules
 }
 
-/// Reads `[continue|stop] FIELD ...`.
+/// Parses one `rewrite` rule: `[continue|stop] FIELD ...`.
 fn read_rule(words: &mut ArgumentCursor<'_>) -> Result<RewriteRule, ConfigError> {
     let mut field = words.expect()?;
     let continues = field.text.eq_ignore_ascii_case("continue");
@@ -131,7 +131,8 @@ fn read_name(words: &mut ArgumentCursor<'_>) -> Result<NameRewrite, ConfigError>
     Ok(rewrite)
 }
 
-/// Reads `[KIND] FROM TO`.
+/// Parses the `[KIND] FROM TO` arguments of a `rewrite` rule into a name matcher and its
+/// replacement.
 fn read_names(words: &mut ArgumentCursor<'_>) -> Result<(NameMatch, String), ConfigError> {
     let from = read_pattern(words, 1)?;
     let to = words.expect()?;
@@ -143,7 +144,8 @@ fn read_names(words: &mut ArgumentCursor<'_>) -> Result<(NameMatch, String), Con
     Ok((from, text))
 }
 
-/// Parses `[KIND] NAME`, which must be followed by at least `others` more tokens.
+/// Parses the `[KIND] NAME` arguments of a `rewrite` rule, where `KIND` is the match type, such as
+/// `suffix`. At least `others` more tokens must follow.
 fn read_pattern(words: &mut ArgumentCursor<'_>, others: usize) -> Result<NameMatch, ConfigError> {
     let first = words.expect()?;
     // The word may also be a name that happens to equal a keyword.

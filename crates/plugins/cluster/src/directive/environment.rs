@@ -9,8 +9,8 @@ use portolan_corefile::words::is_true;
 
 use super::{ClusterOptions, values};
 
-/// Applies the cluster variables, except for the secret. They are validated even if clustering is
-/// disabled.
+/// Applies the cluster's environment variables, except for the secret. They are validated even if
+/// clustering is disabled.
 pub(super) fn apply(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -57,7 +57,8 @@ pub(super) fn apply(
     );
 }
 
-/// Applies the deprecated variable of Joyride 1, which the current ones override.
+/// Applies the deprecated cluster environment variable of version 1 of Joyride, the DNS server that
+/// Portolan replaces. The current variables override it.
 pub(super) fn apply_legacy(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,

@@ -12,16 +12,18 @@ use crate::config::ClusterSecret;
 /// An error from parsing a cluster secret. It never contains any part of the secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum SecretError {
-    /// The length is not a valid key length.
+    /// The secret has this length in octets, which is not a valid key length (16, 24 or 32).
     #[error("{0} bytes long, must be 16, 24 or 32")]
     NotKey(usize),
-    /// Neither a key nor long enough for a passphrase.
+    /// The secret has this length in octets, which is not a valid key length and is too short for a
+    /// passphrase.
     #[error("{0} bytes long")]
     TooShort(usize),
     /// A passphrase that is easy to guess.
     #[error("the passphrase is {0} bytes long, must be at least {MIN_PASSPHRASE}")]
     WeakPassphrase(usize),
-    /// Not the length of a key, and not UTF-8.
+    /// The secret has this length in octets, which is not a valid key length, and it cannot be a
+    /// passphrase because it is not UTF-8.
     #[error("{0} bytes that are neither a key nor UTF-8 text")]
     NotText(usize),
 }
@@ -102,8 +104,8 @@ impl ClusterSecret {
     }
 }
 
-/// Loads the secrets from the environment, or else from the file that the configuration names.
-/// Returns none after reporting an error.
+/// Loads the cluster secrets from the environment, or else from the file that the configuration
+/// names. On failure, reports the error and returns no secrets.
 pub(super) fn find(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,

@@ -17,7 +17,8 @@ use portolan_text::words;
 
 use crate::config::ClusterAddress;
 
-/// A seed as it is written in the configuration, where its port is optional.
+/// The address of a cluster member to join (a seed), as written in the configuration, where its
+/// port is optional.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterSeed {
     /// The IP address or host name.

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::{MAX_NAME, MemberId};
 
-/// A discovery datagram, in Joyride's JSON format.
+/// A broadcast datagram by which cluster members find each other, in the JSON format of Joyride,
+/// the DNS server that Portolan replaces.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct DiscoveryPacket {
     /// Always [`MAGIC`].
@@ -22,7 +23,7 @@ pub(super) struct DiscoveryPacket {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PacketSender {
     Member(MemberId),
-    /// A Joyride server of that name.
+    /// A server with this name that runs Joyride, the DNS server that Portolan replaces.
     Joyride(String),
 }
 
@@ -65,7 +66,7 @@ impl DiscoveryPacket {
         self.p
     }
 
-    /// Returns the sender, or `None` if its name or number is invalid.
+    /// Returns the sender, or `None` if its name or its random startup number is invalid.
     pub(super) fn sender(&self) -> Option<PacketSender> {
         let Some(boot) = &self.b else {
             let name = MemberId::new(&self.n, 0).name().to_owned();

@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use super::DiscoveredPeer;
 use super::packet::{DiscoveryPacket, PacketSender};
 
-/// The recently discovered peers, used to rate-limit reports and replies.
+/// The peers recently discovered by broadcast, used to rate-limit the replies to them and the
+/// reports of them to the cluster task.
 #[derive(Debug)]
 pub(super) struct SeenPeers {
     /// Our own datagram, for recognizing its echo.
@@ -20,14 +21,15 @@ pub(super) struct SeenPeers {
     joyrides: BTreeSet<SocketAddr>,
 }
 
-/// The times at which a discovered member was last reported and answered.
+/// The times at which a member discovered by broadcast was last reported to the cluster task and
+/// last sent a reply.
 #[derive(Clone, Copy, Debug)]
 struct PeerTimes {
     reported: Instant,
     answered: Instant,
 }
 
-/// The minimum interval between two reports of the same member.
+/// The minimum interval between two reports of the same discovered member to the cluster task.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The minimum interval between two replies to the same member, which also receives our broadcast
@@ -46,8 +48,9 @@ impl SeenPeers {
         }
     }
 
-    /// Handles a datagram, and reports its sender if that is due. Returns whether to reply, or
-    /// `None` if the datagram is ignored or not from another member.
+    /// Handles a discovery datagram, and reports its sender to the cluster task unless
+    /// rate-limited. Returns whether to reply, or `None` if the datagram is ignored or not from
+    /// another member.
     pub(super) fn on_datagram(
         &mut self,
         octets: &[u8],

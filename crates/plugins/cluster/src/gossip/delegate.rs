@@ -35,7 +35,7 @@ pub(super) type MemberlistNode = Arc<NodeState<Arc<str>, SocketAddr>>;
 pub(super) struct GossipDelegate {
     me: MemberId,
     events: mpsc::Sender<GossipEvent>,
-    /// Our state for a full state exchange.
+    /// The encoded state that this member sends in memberlist's push/pull exchange.
     exchange: Arc<ArcSwap<Bytes>>,
     /// The messages waiting to be gossiped.
     queue: Arc<BroadcastQueue>,
@@ -46,7 +46,8 @@ pub(super) struct GossipDelegate {
     present: Mutex<BTreeMap<MemberId, SocketAddr>>,
 }
 
-/// The delegate's drop counters and the size of its event backlog.
+/// The counters of gossip events and members that were dropped or rejected, and the size of the
+/// gossip event backlog.
 #[derive(Debug, Default)]
 pub(super) struct DelegateCounters {
     /// Events dropped because the queue was full.
@@ -63,7 +64,7 @@ pub(super) const MAX_QUEUED_OCTETS: usize = 2 * MAX_MESSAGE;
 /// The reason why a peer is rejected as a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum MemberRejection {
-    /// The ID does not have our format.
+    /// The peer's node ID is not a member ID of the form `name#number`.
     #[error("invalid member ID")]
     Id,
     /// The address is unusable or outside the allowed networks.

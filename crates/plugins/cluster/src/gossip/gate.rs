@@ -19,7 +19,8 @@ use super::{DropCounts, PeerMismatch};
 pub(super) struct AdmissionGate {
     /// The networks that members must be in. Empty allows any.
     networks: Vec<IpNet>,
-    /// The prefix that every connection and datagram must start with.
+    /// The octets that every connection and datagram must start with: memberlist's label header
+    /// and, if used, its encryption tag.
     prefix: Vec<u8>,
     /// The cluster label, used as additional authenticated data.
     label: Vec<u8>,
@@ -29,7 +30,8 @@ pub(super) struct AdmissionGate {
     open: Mutex<BTreeMap<IpAddr, usize>>,
     /// The total announced length of messages that are still being received.
     announced: AtomicUsize,
-    /// The peers that were recently logged as mismatched, with the time of the log line.
+    /// The peers recently logged as having different cluster settings, with the time of the log
+    /// line.
     logged: Mutex<BTreeMap<IpAddr, Instant>>,
     /// Peers whose connections were refused, with the reason and the time of the last one.
     mismatches: Mutex<BTreeMap<IpAddr, (PeerMismatch, Instant)>>,
@@ -54,7 +56,7 @@ pub(super) struct ConnectionPermit {
     key: IpAddr,
 }
 
-/// A reservation of buffer space for an announced message, released on drop.
+/// A reservation of buffer space for an incoming gossip message of known length, released on drop.
 #[derive(Debug)]
 pub(super) struct BufferReservation {
     gate: Arc<AdmissionGate>,
@@ -64,9 +66,9 @@ pub(super) struct BufferReservation {
 /// The result of comparing the start of a peer's data with our label and encryption prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PrefixMatch {
-    /// The data matches our prefix so far.
+    /// The data received so far matches our cluster label and encryption setting.
     Ours,
-    /// The label is different or missing.
+    /// The peer's cluster label is different or missing.
     Label,
     /// The data is plaintext, but we use encryption.
     Plaintext,
@@ -83,7 +85,8 @@ const MAX_CONNECTIONS_PER_HOST: usize = 16;
 /// Maximum size of a message in octets.
 pub(super) const MAX_MESSAGE: usize = 32 << 20;
 
-/// The limit on the total announced length over all connections, in octets.
+/// The limit on the total declared length of the messages being received over all connections, in
+/// octets.
 const MAX_ANNOUNCED: usize = 128 << 20;
 
 /// Messages up to this size do not count against `MAX_ANNOUNCED`.
@@ -92,7 +95,7 @@ const SMALL_MESSAGE: usize = 64 << 10;
 /// The minimum interval between two log lines about the same address.
 const LOG_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Maximum number of mismatched peers that are remembered.
+/// Maximum number of remembered peers whose cluster settings differ from ours.
 const MAX_MISMATCHED_PEERS: usize = 256;
 
 /// The time for which a refused connection is reported. Peers retry at least every 30 seconds.
@@ -105,7 +108,8 @@ pub(super) const LABELED: u8 = 12;
 pub(super) const ENCRYPTED: u8 = 15;
 
 impl AdmissionGate {
-    /// Creates a gate that admits peers in `networks`, or all peers if that is empty.
+    /// Creates the admission filter for gossip traffic. It admits peers in `networks`, or all peers
+    /// if that is empty.
     pub(super) fn new(networks: Vec<IpNet>, label: &[u8], keys: Vec<SecretKey>) -> Self {
         let encrypted = !keys.is_empty();
         // memberlist limits labels to 253 octets.
@@ -193,8 +197,8 @@ impl AdmissionGate {
         })
     }
 
-    /// Compares the start of `octets` with our prefix. Data that is too short to decide counts as
-    /// matching.
+    /// Compares the start of `octets` with our cluster label and encryption prefix. Data that is
+    /// too short to decide counts as matching.
     pub(super) fn match_prefix(&self, octets: &[u8]) -> PrefixMatch {
         let both = self.prefix.len().min(octets.len());
         let (ours, theirs) = (self.prefix.get(..both), octets.get(..both));
@@ -213,7 +217,8 @@ impl AdmissionGate {
         PrefixMatch::Ours
     }
 
-    /// Returns whether `octets` is long enough to compare with our prefix.
+    /// Returns whether `octets` is long enough to compare with our cluster label and encryption
+    /// prefix.
     pub(super) fn has_full_prefix(&self, octets: &[u8]) -> bool {
         octets.len() > self.prefix.len()
     }
@@ -288,7 +293,7 @@ impl AdmissionGate {
         })
     }
 
-    /// Returns the gate's rejection counters.
+    /// Returns the counts of gossip traffic that admission control has rejected.
     pub(super) fn drop_counts(&self) -> DropCounts {
         DropCounts {
             connections: self.connections.load(Ordering::Relaxed),

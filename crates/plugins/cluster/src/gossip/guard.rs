@@ -30,7 +30,7 @@ pub(super) struct GuardedConnection {
     writer: GuardedWriter,
 }
 
-/// The read half of a guarded connection, which validates length prefixes.
+/// The read half of a gossip TCP connection, which validates the length prefixes of messages.
 #[derive(Debug)]
 pub(super) struct GuardedReader {
     half: OwnedReadHalf,
@@ -41,26 +41,29 @@ pub(super) struct GuardedReader {
     peer: SocketAddr,
     /// Whether the peer opened the connection.
     inbound: bool,
-    /// Whether the connection's prefix has been checked.
+    /// Whether the cluster label and encryption tag at the start of the connection have been
+    /// checked.
     is_prefix_checked: bool,
-    /// Whether the prefix showed that the peer is not in our cluster.
+    /// Whether the first octets of the connection showed that the peer is not in our cluster.
     foreign: bool,
     /// The buffer reservation for the message being read.
     claim: Option<BufferReservation>,
     /// The encryption algorithm of the next message, on an inbound connection.
     sealed: Option<u8>,
     gate: Arc<AdmissionGate>,
-    /// Counts an inbound connection against the limits.
+    /// The permit that counts an inbound connection against the connection limits; `None` for an
+    /// outbound one.
     _permit: Option<Arc<ConnectionPermit>>,
 }
 
-/// The write half of a guarded connection, which enforces the deadline.
+/// The write half of a gossip TCP connection, which enforces the connection's deadline.
 #[derive(Debug)]
 pub(super) struct GuardedWriter {
     half: OwnedWriteHalf,
     /// The time at which the connection times out.
     deadline: Instant,
-    /// Counts an inbound connection against the limits.
+    /// The permit that counts an inbound connection against the connection limits; `None` for an
+    /// outbound one.
     _permit: Option<Arc<ConnectionPermit>>,
 }
 
@@ -169,8 +172,8 @@ impl GuardedReader {
         Ok(read > 0)
     }
 
-    /// Checks the connection's prefix, only to log mismatches. Rejecting it is left to memberlist,
-    /// which also informs the peer.
+    /// Checks the cluster label and encryption tag at the start of the connection, only to log
+    /// mismatches. Rejecting the connection is left to memberlist, which also informs the peer.
     async fn check_prefix(&mut self) -> io::Result<()> {
         while !self.is_prefix_checked {
             let opening = self.gate.match_prefix(&self.buffer);

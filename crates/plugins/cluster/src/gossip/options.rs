@@ -13,7 +13,8 @@ use super::{JoinError, PeerMismatch};
 /// cluster.
 const LABEL_PREFIX: &str = "portolan/1/";
 
-/// Longer labels are hashed, because the label takes up space in every datagram.
+/// The maximum length of a cluster label on the wire, in octets. Longer labels are hashed, because
+/// the label takes up space in every datagram.
 const MAX_LABEL_LEN: usize = 48;
 
 /// The length in octets to which error messages are truncated.

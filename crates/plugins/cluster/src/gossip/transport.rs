@@ -261,7 +261,7 @@ impl TransportError for GossipTransportError {
     }
 }
 
-/// Accepts connections, and immediately closes those that the gate rejects.
+/// Accepts gossip connections, and immediately closes those that the `AdmissionGate` rejects.
 async fn accept(
     listener: TcpListener,
     gate: Arc<AdmissionGate>,
@@ -289,7 +289,8 @@ async fn accept(
     }
 }
 
-/// Receives datagrams, and drops those that the gate rejects or that do not fit into the queue.
+/// Receives gossip datagrams, and drops those that the `AdmissionGate` rejects or that do not fit
+/// into the queue.
 async fn receive(
     socket: Arc<UdpSocket>,
     gate: Arc<AdmissionGate>,

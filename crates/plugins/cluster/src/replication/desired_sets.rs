@@ -22,38 +22,43 @@ use crate::member::MemberId;
 use crate::validate;
 use crate::wire::{DesiredSet, DesiredSetRequest, MAX_VERSION, Message};
 
-/// The desired sets of all members and the state of their exchange.
+/// The records that each cluster member wants published to external DNS servers (its desired set),
+/// and the state of their exchange.
 #[derive(Debug)]
 pub(super) struct DesiredSetExchange {
-    /// This member's desired set.
+    /// The records that this member wants published to external DNS servers.
     own: DesiredSet,
     /// The cached encodings of `own`, by whether the receiver understands provider-specific
     /// properties.
     encoded: BTreeMap<bool, Bytes>,
-    /// The desired sets of the other members.
+    /// The records that each other member wants published to external DNS servers.
     received: BTreeMap<MemberId, DesiredSet>,
-    /// The members, including this one, whose latest desired set exceeded the limits.
+    /// The members, including this one, whose latest set of records to publish exceeded the limits.
     oversized: BTreeSet<MemberId>,
-    /// The members that have requested our set, each with its send budget.
+    /// The members that have requested our set of records to publish, each with its rate limit for
+    /// sending.
     requesters: BTreeMap<MemberId, SendBudget>,
     /// The members that failed or fell silent, with their address and the time.
     missing: BTreeMap<MemberId, (SocketAddr, Instant)>,
-    /// The time since which this member has offered a job.
+    /// The time since which this member has offered to run a `publish` job, or `None` if it offers
+    /// none.
     offering: Option<Instant>,
-    /// The time at which the others' sets were last requested.
+    /// The time at which the other members' sets of records to publish were last requested.
     requested_at: Option<Instant>,
 }
 
 /// The time for which a missing member blocks the deletion of published names.
 pub(crate) const MISSING_GRACE: Duration = Duration::from_hours(1);
 
-/// The interval between requests to the other members.
+/// The interval between requests for the other members' sets of records to publish.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(900);
 
-/// The number of members per round that are queried although we already have their set.
+/// The number of members per round that are asked for their records to publish although we already
+/// have a copy, to repair lost updates.
 const REPAIR_FANOUT: usize = 10;
 
-/// The maximum time that a first offer waits for the sets of all other members.
+/// The maximum time that this member's first offer to run a `publish` job waits for the records and
+/// offers of all other members.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl DesiredSetExchange {
@@ -77,14 +82,15 @@ impl DesiredSetExchange {
         }
     }
 
-    /// Marks the others' sets as outdated, so that they are fetched again.
+    /// Marks the other members' sets of records to publish as outdated, so that they are fetched
+    /// again.
     pub(super) fn forget(&mut self) {
         for desired_set in self.received.values_mut() {
             desired_set.version = 0;
         }
     }
 
-    /// Gives our set the version after `version`.
+    /// Gives our set of records to publish the version after `version`.
     fn renew(&mut self, version: u64) {
         self.own.version = (version + 1).min(MAX_VERSION);
         self.encoded.clear();
@@ -93,9 +99,9 @@ impl DesiredSetExchange {
 }
 
 impl ReplicationState {
-    /// Updates this member's desired records and job offers. Must be called at least once per
-    /// second. `wanted` is `None` while sources are still being read, and the previous records then
-    /// stay.
+    /// Updates the records that this member wants published to external DNS servers, and the
+    /// `publish` jobs that it offers to run. Must be called at least once per second. `wanted` is
+    /// `None` while sources are still being read, and the previous records then stay.
     pub(crate) fn set_desired(
         &mut self,
         wanted: Option<Arc<DesiredBySource>>,
@@ -134,8 +140,8 @@ impl ReplicationState {
         actions
     }
 
-    /// Returns the cluster state that this member's publishers need: the others' desired records
-    /// and the leader of each job.
+    /// Returns the cluster state that this member's `publish` directives need: the records that
+    /// other members want published, and the leader of each publishing job.
     pub(crate) fn others(&self, now: Instant) -> PeerPublishState {
         let DesiredSetExchange {
             own,
@@ -193,12 +199,13 @@ impl ReplicationState {
         }
     }
 
-    /// Returns the members that have more names to publish than a desired set may contain.
+    /// Returns the members that have more names to publish to external DNS servers than one
+    /// `DesiredSet` may contain.
     pub(crate) fn oversized_desired_sets(&self) -> impl Iterator<Item = &MemberId> {
         self.desired_sets.oversized.iter()
     }
 
-    /// Handles a member's request for our desired set.
+    /// Handles a member's request for the records that we want published to external DNS servers.
     pub(super) fn on_desired_set_request(
         &mut self,
         request: &DesiredSetRequest,
@@ -214,7 +221,8 @@ impl ReplicationState {
         }
     }
 
-    /// Stores a member's desired set, without the names that it may not claim.
+    /// Stores the records that a member wants published to external DNS servers, without the names
+    /// that it may not claim.
     pub(super) fn on_desired_set(&mut self, mut desired_set: DesiredSet) {
         let known = self.desired_sets.received.get(&desired_set.from);
         let is_online = self
@@ -248,8 +256,8 @@ impl ReplicationState {
             .insert(desired_set.from.clone(), desired_set);
     }
 
-    /// Sends our desired set to a member if its budget allows. Otherwise the member requests it
-    /// again.
+    /// Sends our set of records to publish to a member, if the rate limit for that member allows.
+    /// Otherwise the member requests it again.
     fn send_desired_set(&mut self, to: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         let Some(member) = self
             .members
@@ -292,7 +300,8 @@ impl ReplicationState {
         }
     }
 
-    /// Requests the sets that we lack, and a few others to repair losses.
+    /// Requests the sets of records to publish from the members whose set we lack, and from a few
+    /// others to repair lost updates.
     fn request_desired_sets(&mut self, now: Instant, actions: &mut ReplicationActions) {
         let all = &mut self.desired_sets;
         if all.offering.is_none() {

@@ -17,13 +17,14 @@ impl ReplicationState {
         clashes.filter(move |(one, other)| is_online(one) && is_online(other))
     }
 
-    /// Returns whether the last set that an online member sent exceeded the limits.
+    /// Returns whether the last record set that an online member sent exceeded the limits.
     pub(crate) fn is_oversized(&self, id: &MemberId) -> bool {
         self.online(id)
             .is_some_and(|member| member.refused_until.is_some())
     }
 
-    /// Returns the epoch and version of the set of another member that is online.
+    /// Returns the epoch and version of another member's record set, or `None` if that member is
+    /// not online.
     pub(crate) fn version_of(&self, id: &MemberId) -> Option<(u64, u64)> {
         let stamp = self.online(id)?.set.stamp();
         Some((stamp.epoch, stamp.version))
@@ -52,7 +53,8 @@ impl ReplicationState {
         ids.filter(|id| self.rules.allowed_zones.is_empty() && self.online(id).is_some())
     }
 
-    /// Returns the first sensitive name that an online member claims with a valid record.
+    /// Returns the first sensitive name, such as a public suffix, that an online member claims with
+    /// a valid record.
     pub(crate) fn sensitive_name(&self, id: &MemberId) -> Option<Name> {
         let sources = self.online(id)?.set.sources().values();
         let row = sources.flat_map(|it| &it.rows).find(|row| {

@@ -12,10 +12,10 @@ use crate::wire::SetVersion;
 /// The time without a new heartbeat after which a member's records are not served.
 const LEASE: Duration = Duration::from_secs(30);
 
-/// The time for which a failed member's set is kept in case it returns.
+/// The time for which a failed member's record set is kept in case it returns.
 const FAILED_RETENTION: Duration = Duration::from_secs(60);
 
-/// Maximum number of previous instances per member.
+/// Maximum number of earlier processes that are remembered for a restarted member.
 pub(super) const MAX_FORMERS: usize = 8;
 
 /// The replication state of another member: its presence, heartbeat and record set.
@@ -24,7 +24,8 @@ pub(super) struct RemoteMember {
     pub(super) address: SocketAddr,
     pub(super) features: ProtocolFeatures,
     pub(super) presence: MemberPresence,
-    /// The time since which the member has been missing from the roster.
+    /// The time since which the member has been missing from the gossip layer's member list, or
+    /// `None` if it is listed.
     pub(super) missing_since: Option<Instant>,
     /// The highest heartbeat seen.
     pub(super) beat: u64,
@@ -33,18 +34,21 @@ pub(super) struct RemoteMember {
     pub(super) set: RemoteRecordSet,
     /// Whether the member's records are in the table.
     pub(super) served: bool,
-    /// The pull that is scheduled because a newer version exists.
+    /// The request for the member's record set that is scheduled because a newer version exists, if
+    /// any.
     pub(super) pending_pull: Option<PendingPull>,
-    /// Set if the member's set exceeded the limits. It is not pulled again before this time.
+    /// The time before which the member's record set is not requested again because it exceeded the
+    /// limits, or `None` if it did not.
     pub(super) refused_until: Option<Instant>,
-    /// The member's previous instances, which it replaces once its set is complete.
+    /// The member's earlier processes, which it replaces once its record set is complete.
     pub(super) formers: Vec<MemberId>,
-    /// The rate limit on sets sent to this member.
+    /// The rate limit on record sets sent to this member.
     pub(super) send_budget: SendBudget,
 }
 
-/// A token bucket that limits the octets of sets sent to a member on request. Without a secret,
-/// anyone can forge requests in its name, and could otherwise use them for traffic amplification.
+/// A token bucket that limits the octets of record sets sent to a member on request. Without a
+/// cluster secret, anyone can forge requests in its name, and could otherwise use them for traffic
+/// amplification.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SendBudget {
     /// The remaining budget.
@@ -53,13 +57,14 @@ pub(super) struct SendBudget {
     at: Instant,
 }
 
-/// The capacity of the token bucket: two sets of the maximum size.
+/// The capacity of the token bucket in octets: two record sets of the maximum size.
 const MAX_BUDGET: u64 = 2 * (MAX_OCTETS as u64 + SET_COST);
 
 /// The refill rate of the token bucket, in octets per second.
 const BUDGET_PER_SECOND: u64 = 1 << 20;
 
-/// The fixed cost in octets that is charged for each connection.
+/// The fixed cost in octets that each connection for sending a record set takes from the token
+/// bucket.
 const SET_COST: u64 = 4 << 10;
 
 /// The membership state of another member.
@@ -78,7 +83,7 @@ pub(super) enum MemberPresence {
     Leaving(Instant),
 }
 
-/// A scheduled pull of a record set that is known to have a newer version.
+/// A scheduled request for a member's record set, of which a newer version is known to exist.
 #[derive(Debug)]
 pub(super) struct PendingPull {
     /// The newest known version.
@@ -139,7 +144,8 @@ impl RemoteMember {
         }
     }
 
-    /// Returns the member's next deadline: the end of its hold time, or its next pull.
+    /// Returns the member's next deadline: the time at which its records stop being served after it
+    /// left or failed, or the next request for its record set.
     pub(super) fn due(&self) -> Option<Instant> {
         let change = match self.presence {
             MemberPresence::Failed { until, .. } | MemberPresence::Leaving(until)
@@ -180,8 +186,8 @@ impl SendBudget {
         }
     }
 
-    /// Charges the cost of sending a set of `octets`. Returns `false` if the budget is
-    /// insufficient.
+    /// Takes the cost of sending a record set of `octets` from the token bucket. Returns `false` if
+    /// the budget is insufficient.
     pub(super) fn try_spend(&mut self, octets: usize, now: Instant) -> bool {
         let passed = now.saturating_duration_since(self.at).as_millis();
         let earned = u64::try_from(passed)

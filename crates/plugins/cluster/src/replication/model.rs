@@ -17,7 +17,7 @@ pub(crate) struct LocalChange {
     pub(crate) key: u64,
     /// A human-readable description of the source.
     pub(crate) origin: Arc<str>,
-    /// All records of the source. Empty withdraws it.
+    /// All records of the source. An empty list withdraws the source.
     pub(crate) rows: Vec<RecordRow>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct RemoteChange {
     pub(crate) key: u64,
     /// A human-readable description of the source.
     pub(crate) origin: Arc<str>,
-    /// All records of the source. Empty withdraws it.
+    /// All records of the source. An empty list withdraws the source.
     pub(crate) rows: Vec<RecordRow>,
 }
 
@@ -81,7 +81,7 @@ pub(crate) enum ReplicationNotice {
     NameClash(MemberId, MemberId),
     /// Our copy of a record set has caught up with the newest known version.
     Converged {
-        /// The owner of the set.
+        /// The member that owns the record set.
         member: MemberId,
         /// The time for which the copy was known to be outdated.
         lag: Duration,
@@ -103,19 +103,23 @@ pub(crate) enum ReplicationNotice {
         shared: usize,
         /// The limit on shared records.
         limit: usize,
-        /// One of the sources that are not shared.
+        /// The description of one record source that is not replicated because of the limit, if
+        /// any.
         source: Option<Arc<str>>,
     },
-    /// A delta arrived out of order. Only counted.
+    /// An incremental record set update arrived out of order. It is counted in metrics but not
+    /// logged.
     Gap,
-    /// A pull request was sent. Only counted.
+    /// A request for a member's record set was sent. It is counted in metrics but not logged.
     Pull,
-    /// A pull request was dropped by the rate limit. Only counted.
+    /// A peer's request for a record set was dropped by the rate limit. It is counted in metrics
+    /// but not logged.
     PullRefused,
-    /// A digest was sent. Only counted.
+    /// An anti-entropy digest of record set versions was sent. It is counted in metrics but not
+    /// logged.
     Digest,
-    /// Another member has a higher version of our set than we ever wrote, so we have moved to a new
-    /// epoch.
+    /// Another member has a higher version of our record set than we ever wrote, so we have moved
+    /// to a new epoch, which supersedes all earlier versions.
     EpochAdvanced,
 }
 
@@ -145,7 +149,7 @@ pub(crate) struct MemberView {
     pub(crate) served: bool,
     /// Whether the member has records and all of them are rejected.
     pub(crate) is_ignored: bool,
-    /// Whether the member's first sync has finished.
+    /// Whether the member has finished the initial sync of its own record sources.
     pub(crate) complete: bool,
 }
 

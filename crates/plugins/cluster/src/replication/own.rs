@@ -14,11 +14,12 @@ use crate::member::MemberId;
 use crate::wire;
 use crate::wire::{DeltaPacker, MAX_EPOCH, MAX_ROWS, SetChange, SetVersion, SourceRecords};
 
-/// The minimum interval between announcements. Changes within it are sent together.
+/// The minimum interval between announcements of record changes to the cluster. Changes within it
+/// are sent together.
 const COALESCE_INTERVAL: Duration = Duration::from_millis(20);
 
-/// With more pending changes than this, other members pull the whole set instead of receiving
-/// deltas.
+/// With more unannounced changes than this, other members request our whole record set instead of
+/// receiving incremental updates.
 const MAX_PENDING: usize = 300;
 
 /// This member's record set, with the changes that have not been announced yet.
@@ -28,22 +29,22 @@ const MAX_PENDING: usize = 300;
 pub(super) struct LocalRecordSet {
     /// The current epoch and version.
     stamp: SetVersion,
-    /// Whether the first sync is over.
+    /// Whether this member has finished the initial sync of its own record sources.
     complete: bool,
-    /// The sources in the set, by key.
+    /// The record sources that are replicated to other members, by key.
     shared: BTreeMap<u64, SourceRecords>,
-    /// The sources that do not fit within the limits, by key.
+    /// The record sources that are not replicated because they exceed the size limits, by key.
     waiting: BTreeMap<u64, SourceRecords>,
-    /// The number of shared records.
+    /// The number of records that are replicated to other members.
     records: usize,
     /// The wire size of the shared records, in octets.
     weight: usize,
     /// The limit on `records`.
     max_records: usize,
-    /// The limit on `weight`.
+    /// The limit on the wire size of the replicated records (`weight`), in octets.
     max_weight: usize,
     /// The encoded changes that are not announced yet; the last one produces the current version.
-    /// `None` if other members must pull the whole set.
+    /// `None` if other members must request the whole record set.
     pending: Option<Vec<Vec<u8>>>,
     /// The features that a member needs to understand the pending changes.
     needed: ProtocolFeatures,
@@ -81,7 +82,7 @@ impl LocalRecordSet {
         self.stamp
     }
 
-    /// Returns the number of shared records.
+    /// Returns the number of records that are replicated to other members.
     pub(super) fn records(&self) -> usize {
         self.records
     }
@@ -111,8 +112,8 @@ impl LocalRecordSet {
         self.flush_at
     }
 
-    /// Replaces the records of a source. Does not reconsider waiting sources: see
-    /// [`admit`](Self::admit).
+    /// Replaces the records of a source. Sources that were left out for lack of room are not
+    /// reconsidered: see [`admit`](Self::admit).
     pub(super) fn put(&mut self, key: u64, source: SourceRecords, now: Instant) {
         if source.rows.is_empty() {
             self.waiting.remove(&key);
@@ -128,7 +129,7 @@ impl LocalRecordSet {
         }
     }
 
-    /// Marks the first sync as finished.
+    /// Marks the initial sync of this member's own record sources as finished.
     pub(super) fn set_complete(&mut self, now: Instant) {
         if !self.complete {
             self.complete = true;
@@ -136,7 +137,7 @@ impl LocalRecordSet {
         }
     }
 
-    /// Applies new limits, moving sources out of or into the set as needed.
+    /// Applies new size limits, moving sources out of or into the replicated record set as needed.
     pub(super) fn set_rules(&mut self, rules: &ReplicationRules, now: Instant) {
         self.max_records = rules.max_records.min(MAX_ROWS);
         self.max_weight = rules.max_octets;
@@ -159,8 +160,8 @@ impl LocalRecordSet {
         self.admit(now);
     }
 
-    /// Moves all waiting sources that fit into the set. An oversized source does not block later
-    /// ones.
+    /// Adds to the replicated record set all sources that were left out for lack of room and now
+    /// fit. An oversized source does not block later ones.
     pub(super) fn admit(&mut self, now: Instant) {
         let fits = |(key, source): &(&u64, &SourceRecords)| self.has_room(**key, source);
         if self.records >= self.max_records || !self.waiting.iter().any(|entry| fits(&entry)) {
@@ -175,8 +176,8 @@ impl LocalRecordSet {
         }
     }
 
-    /// Moves to an epoch after that of `seen`, because a peer has a newer version of our set than
-    /// we do. Returns `false` if the epochs are exhausted.
+    /// Moves to an epoch after that of `seen`, because a peer has a newer version of our record set
+    /// than we do. Returns `false` if the epochs are exhausted.
     pub(super) fn advance_epoch(&mut self, seen: SetVersion, now: Instant) -> bool {
         let epoch = seen.epoch.max(self.stamp.epoch) + 1;
         if epoch > MAX_EPOCH {
@@ -189,8 +190,8 @@ impl LocalRecordSet {
         true
     }
 
-    /// Schedules a full announcement, because the set now belongs to a new member ID that no peer
-    /// knows.
+    /// Schedules an announcement of the whole record set, because it now belongs to a new member ID
+    /// that no peer knows.
     pub(super) fn reannounce(&mut self, now: Instant) {
         self.snapshot = None;
         self.pending = None;
@@ -224,7 +225,8 @@ impl LocalRecordSet {
         packed.unwrap_or_else(|| vec![deltas.announce(version)])
     }
 
-    /// Encodes the set as a snapshot message for a member with these features.
+    /// Encodes the whole record set as a snapshot message for a member with these protocol
+    /// features.
     pub(super) fn snapshot(&mut self, me: &MemberId, features: ProtocolFeatures) -> Bytes {
         let encode = |sources: &BTreeMap<u64, SourceRecords>| {
             let entries = sources.iter().map(|(key, source)| (*key, source));
@@ -246,7 +248,7 @@ impl LocalRecordSet {
             && self.weight - weight + source.encoded_size() <= self.max_weight
     }
 
-    /// Adds a source to the set, replacing any with the same key.
+    /// Adds a source to the replicated record set, replacing any with the same key.
     fn share(&mut self, key: u64, source: SourceRecords, now: Instant) {
         self.records += source.rows.len();
         self.weight += source.encoded_size();
@@ -259,7 +261,8 @@ impl LocalRecordSet {
         self.write(&op, now);
     }
 
-    /// Removes a source from the set and returns it.
+    /// Removes a source from the replicated record set and returns it, or `None` if it was not in
+    /// the set.
     fn remove(&mut self, key: u64, now: Instant) -> Option<SourceRecords> {
         let before = self.shared.remove(&key)?;
         self.records -= before.rows.len();

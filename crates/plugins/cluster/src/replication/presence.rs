@@ -12,7 +12,7 @@ use crate::features::ProtocolFeatures;
 use crate::member::MemberId;
 use crate::wire::{LeaveNotice, Message, RestartNotice};
 
-/// A member that is missing from the roster for this long is treated as failed.
+/// A member that is missing from the gossip layer's member list for this long is treated as failed.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum time for which the records of a departed member are kept.
@@ -25,8 +25,8 @@ const FALSE_FAILURE_WINDOW: Duration = Duration::from_secs(3);
 /// The time within which a live member refutes a report of its death.
 const REFUTATION_TIME: Duration = Duration::from_millis(1_500);
 
-/// The time for which the replacement of a previous instance is announced. After that, others have
-/// detected it themselves.
+/// The time for which a restarted member keeps announcing that it replaces its earlier process.
+/// After that, others have detected the restart themselves.
 const RESTART_ANNOUNCE_PERIOD: Duration = Duration::from_secs(15);
 
 impl ReplicationState {
@@ -144,7 +144,7 @@ impl ReplicationState {
         self.answer_early_pulls(&id, address, now, actions);
     }
 
-    /// Marks a member as failed, because it disappeared without a `LeaveNotice`.
+    /// Marks a member as failed, because it disappeared without a `Bye`.
     fn on_left(&mut self, id: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         let Some(member) = self.members.get_mut(id).filter(|member| member.is_online()) else {
             return;
@@ -173,7 +173,7 @@ impl ReplicationState {
         actions: &mut ReplicationActions,
     ) {
         let id = &bye.owner;
-        // A `LeaveNotice` with our ID cannot be current, so it is ignored.
+        // A `Bye` with our ID cannot be current, so it is ignored.
         if *id == self.me || !self.tombstones.insert(id, now) {
             return;
         }
@@ -222,7 +222,8 @@ impl ReplicationState {
         }
     }
 
-    /// Withdraws a member's previous instances once its first sync has finished.
+    /// Withdraws the records of a restarted member's earlier processes, once the new process has
+    /// finished its initial sync.
     pub(super) fn replace_by(
         &mut self,
         id: &MemberId,
@@ -239,8 +240,8 @@ impl ReplicationState {
         }
     }
 
-    /// Withdraws our previous instances and announces their replacement, once our first sync has
-    /// finished.
+    /// Withdraws the records of this member's earlier processes and announces their replacement,
+    /// once our initial sync has finished.
     pub(super) fn replace_formers(&mut self, now: Instant, actions: &mut ReplicationActions) {
         let Some(address) = self.address.filter(|_| self.own.is_complete()) else {
             return;
@@ -262,7 +263,7 @@ impl ReplicationState {
         }
     }
 
-    /// Repeats the announcements of our previous instances.
+    /// Repeats the announcements that this process replaces earlier processes of this member.
     pub(super) fn announce_restarts(&mut self, now: Instant, actions: &mut ReplicationActions) {
         self.formers.retain(|_, until| now < *until);
         for former in self.formers.keys() {

@@ -41,7 +41,8 @@ impl ReplicationState {
         actions
     }
 
-    /// Applies or buffers a delta, and relays it if it is new.
+    /// Applies an incremental update of a member's record set, or buffers it if it is out of order,
+    /// and gossips it if it is new.
     fn on_delta(
         &mut self,
         delta: Delta,
@@ -104,7 +105,7 @@ impl ReplicationState {
         self.relay(octets, actions);
     }
 
-    /// Applies a snapshot of a whole set.
+    /// Applies a snapshot of a member's whole record set.
     fn on_snapshot(
         &mut self,
         snapshot: SetSnapshot,
@@ -154,8 +155,8 @@ impl ReplicationState {
         }
     }
 
-    /// Compares a digest with our copies, schedules pulls, and replies with the sets that we have
-    /// in a newer version.
+    /// Compares a peer's digest of record set versions with our copies, schedules requests for
+    /// outdated ones, and replies with the versions that are newer here.
     fn on_digest(&mut self, digest: Digest, now: Instant, actions: &mut ReplicationActions) {
         let Digest {
             from,
@@ -205,8 +206,8 @@ impl ReplicationState {
         }
     }
 
-    /// Checks a version of our own set that a peer reports. One that we never wrote means that this
-    /// machine was restored to an earlier state, so a new epoch must replace all copies.
+    /// Checks a version of our own record set that a peer reports. One that we never wrote means
+    /// that this machine was restored to an earlier state, so a new epoch must replace all copies.
     pub(super) fn check_own_version(
         &mut self,
         seen: SetVersion,
@@ -226,7 +227,8 @@ impl ReplicationState {
         }
     }
 
-    /// Updates the table and the pending pull after changes to a set were applied.
+    /// Updates the record table and the scheduled request for a member's record set, after changes
+    /// to our copy of that set were applied.
     fn on_applied(
         &mut self,
         id: &MemberId,

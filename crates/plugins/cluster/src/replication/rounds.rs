@@ -10,49 +10,51 @@ use super::{OutgoingMessage, ReplicationActions, ReplicationNotice, ReplicationS
 use crate::member::MemberId;
 use crate::wire::{MAX_VERSION, Message, PullRequest, SetVersion};
 
-/// The reason for refusing a set that exceeds the limits.
+/// The reason given for refusing a member's record set that exceeds the limits.
 pub(crate) const TOO_MANY_RECORDS: &str = "more records than a member may have";
 
-/// The interval between heartbeats, each of which is sent with a digest.
+/// The interval between heartbeats, each of which is sent with a digest of record set versions.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The number of members that get a digest with each heartbeat.
+/// The number of members that get a digest of record set versions with each heartbeat.
 const DIGEST_TARGETS: usize = 2;
 
-/// The time to wait before a pull, in case the missing delta is still on its way.
+/// The time to wait before requesting a whole record set, in case the missing incremental update is
+/// still on its way.
 const DELTA_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// The maximum random delay in milliseconds that keeps members from reacting all at once.
 const MAX_JITTER_MS: u64 = 50;
 
-/// The time after which an unanswered pull is repeated.
+/// The time after which an unanswered request for a record set is repeated.
 const PULL_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// The delay between a snapshot and the next pull of a set that has advanced since.
+/// The delay between receiving a snapshot of a record set and requesting the set again, if it has
+/// changed since.
 const REPULL_DELAY: Duration = Duration::from_millis(100);
 
-/// The number of unanswered pulls after which pulling stops until the next digest shows a newer
-/// version.
+/// The number of unanswered requests for a record set after which requests stop, until the next
+/// digest shows a newer version.
 const MAX_TRIES: u32 = 8;
 
-/// The time for which a set that exceeds the limits is not pulled again.
+/// The time for which a member's record set that exceeds the limits is not requested again.
 const OVERSIZED_BACKOFF: Duration = Duration::from_secs(30);
 
 /// The time to wait for the join event of a member that a peer has mentioned.
 const AWAIT_JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum number of buffered pulls from members that are not known yet.
+/// Maximum number of buffered record set requests from members that are not known yet.
 const MAX_EARLY_PULLS: usize = 64;
 
-/// The time for which a pull from an unknown member is buffered.
+/// The time for which a record set request from an unknown member is buffered.
 const EARLY_PULL_TTL: Duration = Duration::from_secs(3);
 
-/// The delay before a pull is sent.
+/// The delay before a member's record set is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PullDelay {
-    /// Only jitter, because nothing else will deliver the missing changes.
+    /// A short random delay, used when nothing but the request will deliver the missing changes.
     Short,
-    /// A longer wait, because the missing delta may be on its way.
+    /// A longer delay, because the missing incremental update may still be on its way.
     Long,
 }
 
@@ -78,20 +80,21 @@ impl ReplicationState {
         }
     }
 
-    /// Moves our heartbeat past one that a peer has seen.
+    /// Advances our heartbeat counter beyond `seen`, a value of it that a peer has reported.
     pub(super) fn catch_up_beat(&mut self, seen: u64) {
         self.beat = (seen + 1).min(MAX_VERSION);
     }
 
-    /// Serves or withdraws each member's records according to its current presence.
+    /// Serves or withdraws each member's records according to whether it is online, leaving or
+    /// failed.
     pub(super) fn settle_all(&mut self, now: Instant, actions: &mut ReplicationActions) {
         for (id, member) in &mut self.members {
             serve::reconcile(id, member, &self.rules, now, actions);
         }
     }
 
-    /// Schedules a pull because a newer version of a set exists. Returns `false` if that was
-    /// already known.
+    /// Schedules a request for a member's record set because a newer version exists. Returns
+    /// `false` if that was already known.
     pub(super) fn note_behind(
         &mut self,
         id: &MemberId,
@@ -135,7 +138,7 @@ impl ReplicationState {
         is_newer
     }
 
-    /// Schedules the first pull of a member's set, unless we already have it.
+    /// Schedules the first request for a member's record set, unless we already have it.
     pub(super) fn schedule_first_pull(&mut self, id: &MemberId, now: Instant) {
         let is_known = |member: &super::member::RemoteMember| member.set.is_known();
         if !self.members.get(id).is_none_or(is_known) {
@@ -147,7 +150,7 @@ impl ReplicationState {
         }
     }
 
-    /// Sends all pulls that are due.
+    /// Sends all requests for record sets that are due.
     pub(super) fn pull_due(&mut self, now: Instant, actions: &mut ReplicationActions) {
         let is_due = |pending: &&mut PendingPull| pending.at <= now;
         let mut pulls = Vec::new();
@@ -182,7 +185,8 @@ impl ReplicationState {
         }
     }
 
-    /// Schedules another pull if a received snapshot is still not the newest version.
+    /// Schedules another request for a member's record set if a received snapshot is still not the
+    /// newest version.
     pub(super) fn on_answered(&mut self, id: &MemberId, now: Instant) {
         let Some(member) = self.members.get_mut(id) else {
             return;
@@ -194,7 +198,7 @@ impl ReplicationState {
         }
     }
 
-    /// Stops pulling an oversized set for a while, and reports it.
+    /// Stops requesting a member's oversized record set for a while, and reports it.
     pub(super) fn on_refused(
         &mut self,
         id: MemberId,
@@ -214,7 +218,7 @@ impl ReplicationState {
         });
     }
 
-    /// Requests the set of `owner` from the member `to`.
+    /// Requests the record set of `owner` from the member `to`.
     pub(super) fn send_pull(
         &self,
         owner: &MemberId,
@@ -239,7 +243,7 @@ impl ReplicationState {
         });
     }
 
-    /// Handles a pull request.
+    /// Handles a peer's request for a member's record set.
     pub(super) fn on_pull(
         &mut self,
         pull: PullRequest,
@@ -265,7 +269,7 @@ impl ReplicationState {
         }
     }
 
-    /// Answers the pulls that a member sent before its join event arrived.
+    /// Answers the record set requests that a member sent before its join event arrived.
     pub(super) fn answer_early_pulls(
         &mut self,
         from: &MemberId,
@@ -283,7 +287,8 @@ impl ReplicationState {
         }
     }
 
-    /// Sends the requested set if our version is newer and the requester's budget allows it.
+    /// Sends the requested record set if our version is newer and the rate limit for the requester
+    /// allows it.
     fn answer(
         &mut self,
         pull: &PullRequest,

@@ -19,7 +19,7 @@ const EAGER_FANOUT: usize = 10;
 const VERSIONS_PER_MESSAGE: usize = 4;
 
 impl ReplicationState {
-    /// Announces the pending changes to our set, if that is due.
+    /// Announces the pending changes of our record set to the other members, if that is due.
     pub(super) fn flush(&mut self, now: Instant, actions: &mut ReplicationActions) {
         if self.has_left || self.own.flush_at().is_none_or(|at| at > now) {
             return;
@@ -75,7 +75,7 @@ impl ReplicationState {
         actions
     }
 
-    /// Sends a `Bye` to all members, twice to some, and gossips it.
+    /// Sends our leave notice (`Bye`) directly to all members, twice to some, and also gossips it.
     pub(super) fn send_bye(&mut self, octets: &Bytes, actions: &mut ReplicationActions) {
         let all_members = self.random_members(usize::MAX);
         let some = all_members.iter().take(EAGER_FANOUT);
@@ -97,8 +97,9 @@ impl ReplicationState {
         }
     }
 
-    /// Sends digests to `count` random members per datagram, using as many datagrams as it takes to
-    /// cover all sets. Heartbeats thus spread as fast in a large cluster as in a small one.
+    /// Sends digests of record set versions to `count` random members per datagram, using as many
+    /// datagrams as it takes to cover all record sets. Heartbeats thus spread as fast in a large
+    /// cluster as in a small one.
     pub(super) fn send_digests(&mut self, count: usize, actions: &mut ReplicationActions) {
         let entries = self.entries();
         // Start where the previous digest ended.
@@ -130,7 +131,7 @@ impl ReplicationState {
         }
     }
 
-    /// Replies to a digest with the entries of the sets that we have in a newer version.
+    /// Replies to a peer's digest with the versions of the record sets that are newer here.
     pub(super) fn send_reply(
         &self,
         to: MemberId,
@@ -149,7 +150,7 @@ impl ReplicationState {
         }
     }
 
-    /// Encodes a digest of all known sets.
+    /// Encodes a digest that lists the versions of all known record sets.
     pub(super) fn full_digest(&self) -> Bytes {
         let mut digest = DigestBuilder::new(&self.me, true, usize::MAX);
         digest.push(&self.own_entry());
@@ -159,7 +160,7 @@ impl ReplicationState {
         digest.finish()
     }
 
-    /// Returns the digest entry of our own set.
+    /// Returns the digest entry (version and heartbeat) of our own record set.
     pub(super) fn own_entry(&self) -> DigestEntry {
         DigestEntry {
             owner: self.me.clone(),
@@ -183,7 +184,8 @@ impl ReplicationState {
             .collect()
     }
 
-    /// Returns the digest entries of all online members whose set we have.
+    /// Returns the digest entries (version and heartbeat) of all online members whose record set we
+    /// have.
     fn entries(&self) -> Vec<DigestEntry> {
         let is_included =
             |member: &super::member::RemoteMember| member.is_online() && member.set.is_known();

@@ -83,7 +83,7 @@ pub(super) fn emit_changed(
     report_refused(id, refused, actions);
 }
 
-/// Serves or withdraws a member's records if its presence requires that.
+/// Starts or stops serving a member's records if a change in its membership state requires that.
 pub(super) fn reconcile(
     id: &MemberId,
     member: &mut RemoteMember,

@@ -22,7 +22,7 @@ const MAX_HELD: usize = 64;
 pub(super) struct RemoteRecordSet {
     /// The epoch and version of the copy. Epoch 0 means that nothing has been received.
     stamp: SetVersion,
-    /// Whether the owner's first sync is over.
+    /// Whether the member that owns the record set has finished the initial sync of its sources.
     complete: bool,
     sources: BTreeMap<u64, SourceRecords>,
     records: usize,
@@ -55,7 +55,7 @@ impl RemoteRecordSet {
         self.stamp
     }
 
-    /// Returns whether any version of the set has been received.
+    /// Returns whether any version of the member's record set has been received.
     pub(super) fn is_known(&self) -> bool {
         self.stamp.epoch > 0
     }
@@ -133,7 +133,8 @@ impl RemoteRecordSet {
         self.held.clear();
     }
 
-    /// Encodes the set as a snapshot message for a member with these features.
+    /// Encodes the whole record set as a snapshot message for a member with these protocol
+    /// features.
     pub(super) fn snapshot(&mut self, owner: &MemberId, features: ProtocolFeatures) -> Bytes {
         let encode = |sources: &BTreeMap<u64, SourceRecords>| {
             let entries = sources.iter().map(|(key, source)| (*key, source));

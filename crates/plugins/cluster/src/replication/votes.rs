@@ -17,31 +17,33 @@ use super::{OutgoingMessage, ReplicationActions, ReplicationState};
 use crate::member::MemberId;
 use crate::wire::{BallotMessage, BallotPoll, MAX_VERSION, Message};
 
-/// The ballots of all members and the state of their exchange.
+/// Each cluster member's health check results for `pool` targets (its ballot), and the state of
+/// their exchange.
 #[derive(Debug, Default)]
 pub(super) struct BallotExchange {
-    /// This member's ballot.
+    /// This member's health check results for `pool` targets.
     own: HealthBallot,
     /// The version of `own`.
     version: u64,
-    /// The other members' ballots, each with the time of its last confirmation.
+    /// The other members' health check results, each with the time at which its sender last
+    /// confirmed them.
     received: BTreeMap<MemberId, (BallotMessage, Instant)>,
-    /// The send budget per member.
+    /// For each member, the rate limit on sending it our health check results.
     send_budgets: BTreeMap<MemberId, SendBudget>,
-    /// The time of the last poll.
+    /// The time at which the other members were last polled for their health check results.
     polled: Option<Instant>,
-    /// Whether any ballot has changed since the last count.
+    /// Whether any member's health check results have changed since they were last tallied.
     has_changed: bool,
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(900);
 
-/// The time after which an unconfirmed ballot expires.
+/// The time after which a member's health check results expire unless it confirms them.
 const BALLOT_TTL: Duration = Duration::from_secs(15);
 
 impl ReplicationState {
-    /// Updates this member's ballot if one is given, and polls the others. Must be called at least
-    /// once per second.
+    /// Updates this member's health check results if new ones are given, and polls the other
+    /// members for theirs. Must be called at least once per second.
     pub(crate) fn vote(
         &mut self,
         ballot: Option<HealthBallot>,
@@ -75,7 +77,8 @@ impl ReplicationState {
         actions
     }
 
-    /// Counts the votes, if any has changed since the last time.
+    /// Tallies the other members' health check results. Returns `None` if none has changed since
+    /// the last tally.
     pub(crate) fn count_votes(&mut self) -> Option<PeerVotes> {
         std::mem::take(&mut self.ballots.has_changed).then(|| {
             let others = self
@@ -87,8 +90,8 @@ impl ReplicationState {
         })
     }
 
-    /// Handles a poll: confirms the sender's ballot, and sends ours if the sender's copy is
-    /// outdated.
+    /// Handles a `BallotPoll`: marks the sender's health check results as still current, and sends
+    /// ours if the sender's copy is outdated.
     pub(super) fn on_poll(
         &mut self,
         poll: &BallotPoll,
@@ -105,7 +108,7 @@ impl ReplicationState {
         }
     }
 
-    /// Stores a member's ballot if it is newer.
+    /// Stores a member's health check results if they are newer than our copy.
     pub(super) fn on_votes(&mut self, votes: BallotMessage, now: Instant) {
         let all = &mut self.ballots;
         let is_online = self
@@ -122,7 +125,7 @@ impl ReplicationState {
         }
     }
 
-    /// Sends a poll to each online member that supports votes.
+    /// Polls each online member that supports the feature for its health check results.
     fn poll(&self, actions: &mut ReplicationActions) {
         for (id, member) in self
             .members
@@ -147,7 +150,8 @@ impl ReplicationState {
         }
     }
 
-    /// Sends our ballot to a member if its budget allows. Otherwise its next poll fetches it.
+    /// Sends our health check results to a member if the rate limit for it allows. Otherwise its
+    /// next poll fetches them.
     fn send_ballot(&mut self, to: &MemberId, now: Instant, actions: &mut ReplicationActions) {
         let Some(member) = self
             .members

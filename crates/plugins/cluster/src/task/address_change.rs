@@ -20,14 +20,15 @@ use crate::panics::take_panic;
 use crate::shared::report_not_started;
 use crate::start_error::ClusterStartError;
 
-/// The time for which an address must be missing before the member moves. By then names point to
-/// the new address, and that has been announced.
+/// The time for which the advertised address must be missing from this machine before the member
+/// rejoins at a new one. By then DNS names point to the new address, and that has been announced.
 const MOVE_DELAY: Duration = Duration::from_millis(900);
 
 /// The time for which an address must be missing before the member moves to another interface.
 const INTERFACE_CHANGE_DELAY: Duration = Duration::from_secs(3);
 
-/// The time for which others keep the old ID's records.
+/// The time for which other members keep the records of our old member ID when we rejoin at a new
+/// address.
 const MOVE_HOLD: Duration = Duration::from_secs(3);
 
 /// The delay before a failed restart of the membership layer is retried.

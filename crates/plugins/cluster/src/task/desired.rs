@@ -11,7 +11,8 @@ use crate::local_sources::origin;
 use crate::member::MemberId;
 use crate::replication::MISSING_GRACE;
 
-/// The desired records of this server's sources, with a cached form for other members.
+/// The records that this server's sources want published to external DNS servers, with a cached
+/// form for other members.
 pub(super) struct LocalDesired {
     /// The records as the sources report them.
     wanted: watch::Receiver<DesiredBySource>,
@@ -27,13 +28,13 @@ impl LocalDesired {
         }
     }
 
-    /// Switches to the desired records of another attachment.
+    /// Switches to watching `desired`, the records to publish of another `LayerAttachment`.
     pub(super) fn follow(&mut self, desired: &DesiredState) {
         self.wanted = desired.subscribe();
         self.announced = None;
     }
 
-    /// Waits for a change. Cancel safe.
+    /// Waits until the records to publish change. Cancel safe.
     pub(super) async fn changed(&mut self) {
         if self.wanted.changed().await.is_err() {
             std::future::pending::<()>().await;
@@ -41,7 +42,8 @@ impl LocalDesired {
         self.announced = None;
     }
 
-    /// Returns the current desired records, with each source described as other members display it.
+    /// Returns the records that we currently want published, with each source described as other
+    /// members display it.
     fn for_peers(&mut self, me: &MemberId) -> Arc<DesiredBySource> {
         let wanted = self.wanted.borrow_and_update();
         self.announced.take_if(|_| wanted.has_changed());
@@ -63,7 +65,8 @@ impl LocalDesired {
 }
 
 impl ClusterTask {
-    /// Sends our desired records and offers to other members, and passes theirs to our publishers.
+    /// Sends our records to publish and our offers to run `publish` jobs to other members, and
+    /// passes theirs to our publishers.
     pub(super) async fn share_desired(&mut self) {
         let is_complete = self
             .published

@@ -21,31 +21,32 @@ use crate::replication::{
 };
 use crate::seeds::SeedLookup;
 
-/// The problems of a member, and the state that only they need.
+/// The problems that a cluster member reports, and the state kept only to detect them.
 #[derive(Debug, Default)]
 pub(super) struct ClusterHealth {
     pub(super) reporter: ProblemReporter,
     /// Failed members, with their address and the time of the failure. Replication forgets them
     /// after a minute, but their names are still missing.
     failed: BTreeMap<MemberId, (SocketAddr, Instant)>,
-    /// Members whose sets exceed the limit, with the number of their records.
+    /// Members whose record sets exceed the limit, with the number of their records.
     oversized: BTreeMap<MemberId, usize>,
     /// Members with records that fail validation.
     invalid: BTreeMap<MemberId, InvalidRecordCounts>,
     sensitive: BTreeMap<MemberId, SensitiveNameSearch>,
 }
 
-/// The result of searching the set of a member for a sensitive name.
+/// The result of searching a member's record set for a sensitive name, such as a public suffix.
 #[derive(Debug)]
 struct SensitiveNameSearch {
-    /// The epoch and version of the set.
+    /// The epoch and version of the record set that was searched.
     version: Option<(u64, u64)>,
     name: Option<Name>,
 }
 
 #[derive(Debug, Default)]
 struct InvalidRecordCounts {
-    /// The epoch and version of the set that was counted. Counting reads the whole set.
+    /// The epoch and version of the record set whose invalid records were counted. Counting reads
+    /// the whole set.
     counted: Option<(u64, u64)>,
     refusals: RejectionCounts,
 }
@@ -110,7 +111,8 @@ impl ClusterTask {
         self.report_exposure();
     }
 
-    /// Raises and clears the problems that concern records. This can read whole sets.
+    /// Raises and clears the problems that concern members' records. This can read whole record
+    /// sets.
     pub(super) fn report_records(&mut self) {
         let (health, replication) = (&mut self.health, &self.replication);
         health
@@ -129,7 +131,7 @@ impl ClusterTask {
         health.report_invalid(&self.discovery.me);
     }
 
-    /// Returns the mismatches that indicate a configuration error.
+    /// Returns the peers whose differing cluster settings indicate a configuration error.
     ///
     /// A different label or an excluded network is the normal way for separate clusters to share a
     /// network, so those are reported only for a peer that is expected to be a member.

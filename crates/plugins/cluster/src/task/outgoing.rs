@@ -11,17 +11,19 @@ use crate::replication::{
     LocalChange, OutgoingMessage, RemoteChange, ReplicationActions, ReplicationNotice,
 };
 
-/// The attached layer whose sources this member announces, with listeners for their changes.
+/// The record table layer whose local records this member announces to the cluster, with
+/// subscriptions to their changes.
 pub(super) struct AnnouncedLayer {
     pub(super) layer: Arc<AttachmentState>,
-    /// Yields the changed sources of explicit names.
+    /// Yields the changed record sources with explicitly configured names.
     sources: FeedSubscription,
-    /// Yields the changed sources of derived names.
+    /// Yields the changed record sources with names derived from name patterns.
     derived: FeedSubscription,
 }
 
 impl ClusterTask {
-    /// Handles changes to the attached layers or their sources.
+    /// Handles changes to the record table layers that are connected to the cluster, or to their
+    /// sources.
     pub(super) async fn sync_layers(&mut self) {
         let layers = {
             let mut layers = self.shared.layers();
@@ -111,8 +113,8 @@ impl ClusterTask {
         self.notice_reporter.report(notices);
     }
 
-    /// Announces zone versions: all new ones if `are_new` is set, otherwise the next page of the
-    /// periodic repetition.
+    /// Announces zone versions to other members: all new ones if `are_new` is set, otherwise the
+    /// next batch of those that are repeated periodically.
     pub(super) async fn announce_versions(&mut self, are_new: bool) {
         loop {
             let versions = match are_new {
@@ -160,7 +162,7 @@ impl ClusterTask {
     }
 }
 
-/// Sends other members' record changes to an attached layer.
+/// Sends other members' record changes to the record table layers of `to`.
 async fn send_to_table(to: &AttachmentState, changes: &[RemoteChange]) {
     if changes.is_empty() {
         return;

@@ -75,7 +75,8 @@ impl Drop for SettledGuard {
     }
 }
 
-/// Drops `settling` once all earlier changes to the layer are visible.
+/// Drops `settling`, the guard that signals the end of start-up, once all earlier changes to the
+/// record table layer are visible to queries.
 async fn await_table(layer: &AttachmentState, settling: Arc<SettledGuard>) {
     let batch = ChangeBatch {
         changes: Vec::new(),

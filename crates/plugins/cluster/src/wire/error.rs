@@ -19,7 +19,7 @@ pub(crate) enum WireError {
     Text,
     /// A record is invalid.
     Row,
-    /// The sources are out of order, or one has no records.
+    /// The record sources in the message are not sorted by key, or one has no records.
     Source,
 }
 

@@ -85,7 +85,8 @@ impl Message {
     }
 }
 
-/// Skips leading parts of unknown kinds and returns the rest, or `None` if nothing is left.
+/// Skips leading message parts whose kind this version does not know, and returns the rest, or
+/// `None` if nothing is left.
 pub(crate) fn skip_unknown_kinds(octets: &[u8]) -> Option<&[u8]> {
     let mut reader = WireReader {
         rest: octets,
@@ -120,7 +121,7 @@ impl<'a> WireReader<'a> {
         Ok(octet)
     }
 
-    /// Skips one part of an unknown kind. Fails if the kind is known.
+    /// Skips one message part whose kind this version does not know. Fails if the kind is known.
     fn skip_unknown(&mut self) -> Result<(), WireError> {
         if self.octet()? != PROTOCOL {
             return Err(WireError::Protocol);
@@ -386,8 +387,8 @@ impl<'a> WireReader<'a> {
         })
     }
 
-    /// Reads the provider-specific properties of a desired record, which must be sorted by name.
-    /// Returns `None` if there are none.
+    /// Reads the DNS-provider-specific properties of a record to publish, which must be sorted by
+    /// name. Returns `None` if there are none.
     fn properties(&mut self) -> Result<Option<Arc<ProviderSpecific>>, WireError> {
         let mut properties = ProviderSpecific::new();
         for _ in 0..self.count(2, MAX_PROPERTIES)? {

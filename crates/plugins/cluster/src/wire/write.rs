@@ -121,8 +121,8 @@ impl Message {
 }
 
 impl DesiredSet {
-    /// Encodes the desired set. Provider-specific properties are included only if `understood` is
-    /// true.
+    /// Encodes this member's records to publish and job offers. Provider-specific properties are
+    /// included only if the receiver supports them, as `understood` indicates.
     pub(crate) fn encode(&self, understood: bool) -> Bytes {
         write_desired_set(self, understood && self.has_properties()).into()
     }

@@ -13,8 +13,8 @@ use portolan_text::{unquoted, words};
 
 use super::{DockerEndpoint, DockerSettings, bad_endpoint};
 
-/// Applies all variables. Errors name the variable, and are reported at the position of the
-/// directive.
+/// Applies the environment variables to the Docker settings. Errors name the variable, and are
+/// reported at the position of the directive.
 pub(super) fn apply(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,
@@ -70,7 +70,8 @@ fn apply_host_name(
     }
 }
 
-/// Applies the deprecated variable of Joyride 1, which the current ones override.
+/// Applies the deprecated environment variable of version 1 of Joyride, the DNS server that
+/// Portolan replaces. The current variables override it.
 fn apply_legacy(
     scope: &mut DirectiveScope<'_>,
     position: &SourcePosition,

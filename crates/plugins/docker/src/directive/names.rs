@@ -84,7 +84,8 @@ pub(super) fn read_property(
     Ok(())
 }
 
-/// Returns whether `text` is a valid argument of `names_of`.
+/// Returns whether `text` names a tool whose container labels or variables `names_of` can read,
+/// such as Traefik.
 pub(super) fn is_tool(text: &str) -> bool {
     matches!(text, "traefik" | "nginx-proxy") || caddy_prefix(text).is_some()
 }
@@ -102,7 +103,8 @@ fn tool_suggestion(text: &str) -> String {
     }
 }
 
-/// Returns a warning if a selector seems to refer to something other than a label.
+/// Returns a warning if a container selector of the `only` property seems to refer to something
+/// other than a label.
 fn selector_warning(text: &str, selector: &LabelSelector) -> Option<String> {
     if let Some(key) = selector.keys().find(|key| key.contains(['{', '}', ':'])) {
         return Some(format!(
@@ -253,7 +255,7 @@ fn error(
 const BRIDGE_NETWORK_WARNING: &str = "target container: addresses on bridge networks (Docker's default) are reachable only from \
      this host; list networks that other hosts can reach, as in 'target container lan'";
 
-/// All placeholders except `{label:KEY}`.
+/// All placeholders that a name pattern may contain, except `{label:KEY}`.
 const PLACEHOLDERS: [Placeholder; 9] = [
     Placeholder::Service,
     Placeholder::Project,

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use crate::model::WorkloadKind;
 
-/// A container or service that has a given name or nearly has it.
+/// A container or service that has a given DNS name, or would have it but for a problem such as a
+/// wrong label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerMatch {
     /// Whether this is a container or a service.
@@ -15,8 +16,8 @@ pub struct ContainerMatch {
     pub container: String,
     /// The reason why the DNS name is or is not served.
     pub reason: MatchReason,
-    /// The label errors that keep the name from being published, if a running container requests
-    /// that.
+    /// The errors in the running container's labels that keep the name from being published to
+    /// external DNS servers, if any.
     pub unpublished: Option<String>,
 }
 
@@ -30,8 +31,8 @@ pub enum MatchReason {
     Stopped,
     /// The container has the name but is not healthy.
     Unhealthy,
-    /// The name is in a label that is not read (first field). The second field is the most similar
-    /// label that is read.
+    /// The name is in a container label that this server does not read (first field). The second
+    /// field is the most similar label that it does read.
     WrongLabel(String, String),
     /// A label contains this invalid form of the name, such as a URL.
     BadName(String),
@@ -40,9 +41,10 @@ pub enum MatchReason {
     /// The container would have the name if the `only` selectors, which use these labels, matched
     /// it.
     NotSelected(Vec<String>),
-    /// The container requests the name, or a wildcard that covers it, and screening rejects that.
+    /// The container requests the name, or a wildcard that covers it, but the name is sensitive or
+    /// outside the allowed zones.
     NotAllowed {
-        /// The cause, as a clause that names what is left out.
+        /// The cause, as a clause that says which name is not served and why.
         why: String,
         /// The advice on how to fix the problem.
         remedy: &'static str,

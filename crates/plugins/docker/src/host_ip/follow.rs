@@ -13,14 +13,15 @@ use tokio_util::task::TaskTracker;
 use super::problems::{LOST_HOST_ADDRESS, NO_HOST_ADDRESS, WRONG_HOST_ADDRESS};
 use super::{container_bridge, problems};
 
-/// The state of this host's network, and the lifetime of the tasks that follow it for one source.
+/// This host's current addresses, and the handles of the tasks that track them for one source of
+/// records.
 #[derive(Debug)]
 pub struct HostContext {
     /// The detected addresses at which other hosts reach this host.
     pub detected: watch::Receiver<Vec<IpAddr>>,
     /// The addresses that this host has had and lost.
     pub lost: watch::Receiver<BTreeSet<IpAddr>>,
-    /// The public addresses.
+    /// This host's public (WAN) addresses.
     pub public: watch::Receiver<PublicAddresses>,
     /// Tracks the spawned tasks.
     pub tasks: TaskTracker,
@@ -29,7 +30,7 @@ pub struct HostContext {
 }
 
 impl HostContext {
-    /// Spawns a task that runs at most as long as the source.
+    /// Spawns a task that is cancelled when the record source that owns this context stops.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks
             .spawn(self.stop.clone().run_until_cancelled_owned(task));
@@ -45,8 +46,8 @@ pub struct AddressRequester {
     pub lost: &'static str,
 }
 
-/// Reports errors in the detected addresses. They are raised as problems only while names use the
-/// addresses.
+/// A reporter of errors in the host's detected addresses. They are raised as problems only while
+/// DNS names point to these addresses.
 #[derive(Debug)]
 pub struct AddressReporter {
     reporter: ProblemReporter,
@@ -76,7 +77,7 @@ impl AddressReporter {
             .raise_with(problem, |it| log(Some(it.kind.code), Some(&it.remedy)));
     }
 
-    /// Clears the errors of a kind whose subject `keep` rejects.
+    /// Clears the recorded errors of `kind`, except those for whose subject `keep` returns `true`.
     pub(super) fn retain(&mut self, kind: ProblemKind, keep: impl Fn(&str) -> bool) {
         self.errors
             .retain(|it| it.kind != kind || keep(&it.subject));
@@ -146,7 +147,8 @@ impl AddressRequester {
         addresses
     }
 
-    /// Reports the configured addresses that the host has had and lost, while names use them.
+    /// Reports the configured addresses that have disappeared from this host's interfaces while DNS
+    /// names still point to them.
     fn report_lost(
         self,
         configured: &[IpAddr],

@@ -8,7 +8,8 @@ pub(super) const LOST_HOST_ADDRESS: ProblemKind = ProblemKind::warning("lost_hos
 pub(super) const NO_HOST_ADDRESS: ProblemKind = ProblemKind::critical("no_host_address");
 pub(super) const WRONG_HOST_ADDRESS: ProblemKind = ProblemKind::critical("wrong_host_address");
 
-/// Describes a missing address. `effect` is a clause that says what `plugin` lacks without it.
+/// Returns the problem that no address of this host is known. `effect` is a clause that says what
+/// `plugin` lacks without one.
 pub(super) fn no_host_address(plugin: &'static str, effect: &str) -> Problem {
     let title = format!("{plugin} cannot detect the address of this host.");
     Problem::new(NO_HOST_ADDRESS, plugin, title)

@@ -7,26 +7,29 @@ use portolan_table::{DesiredRecord, RecordSource, SourceChange};
 use crate::model::ContainerId;
 use crate::names::PackedNames;
 
-/// The work that the caller must carry out after the inventory has handled an input.
+/// The work that the caller must carry out after the container inventory has handled an event, a
+/// response or a timeout.
 #[derive(Debug, Default)]
 pub(crate) struct InventoryActions {
     /// Changes to apply to the record table.
     pub(crate) changes: Vec<SourceChange>,
-    /// The desired records for `publish`, by source. An empty list withdraws a source's records.
+    /// The records to publish to external DNS servers, by source. An empty list withdraws a
+    /// source's records.
     pub(crate) desired: Vec<(RecordSource, Vec<DesiredRecord>)>,
     /// Containers to inspect.
     pub(crate) inspect: Vec<InspectionRequest>,
-    /// Notices to log.
+    /// Notices to log about names that are newly or no longer served.
     pub(crate) notices: Vec<ServingNotice>,
     /// Whether to fetch the container list as soon as possible.
     pub(crate) relist: bool,
 }
 
-/// A request for an inspection.
+/// A request to inspect one container through the Docker API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InspectionRequest {
     pub(crate) id: ContainerId,
-    /// The container's generation at the time of the request.
+    /// The container's change counter at the time of the request, used to recognize an outdated
+    /// result.
     pub(super) generation: u64,
 }
 

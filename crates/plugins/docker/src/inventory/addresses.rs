@@ -38,8 +38,9 @@ impl ContainerInventory {
         actions
     }
 
-    /// Marks the containers whose target may have become, or ceased to be, an address of this
-    /// host. Returns whether a list is needed to read labels again.
+    /// Marks for rechecking the containers whose target may have become, or ceased to be, an
+    /// address of this host. Returns whether the container list must be fetched to read their
+    /// labels again.
     fn invalidate_screening(&mut self) -> bool {
         // A container without any allowed name is not tracked.
         let mut needs_list = self.mislabeled.has_flagged();
@@ -115,8 +116,8 @@ impl ContainerInventory {
         }
     }
 
-    /// Expires the lingering names of other containers whose released addresses the running
-    /// container `observed` now uses.
+    /// Expires the names that stopped containers still have, if the running container `observed`
+    /// now uses their addresses.
     pub(super) fn expire_reassigned_addresses(
         &mut self,
         observed: &ObservedContainer,

@@ -19,16 +19,16 @@ use crate::pattern::DerivedNames;
 /// compared once.
 const DEBOUNCE_DELAY: Duration = Duration::from_secs(1);
 
-/// A debounced detector of derived names that two Compose projects share.
+/// A debounced detector of pattern-derived DNS names that two Compose projects share.
 #[derive(Debug, Default)]
 pub(super) struct NameClashDetector {
-    /// The time of the next comparison.
+    /// The time of the next check for clashing names, or `None` if none is scheduled.
     due: Option<Instant>,
-    /// The outcome of the last comparison.
+    /// The name clashes that the last check found.
     faults: Vec<InventoryProblem>,
 }
 
-/// A summary of the containers that share one derived name.
+/// A summary of the containers that share one pattern-derived DNS name.
 struct NameOwners<'a> {
     /// The project of the first container.
     project: &'a Arc<str>,
@@ -41,7 +41,7 @@ struct NameOwners<'a> {
 }
 
 impl NameClashDetector {
-    /// Schedules a comparison because names have changed.
+    /// Schedules a check for name clashes, because the names of containers have changed.
     pub(super) fn note_change(&mut self, now: Instant) {
         self.due.get_or_insert(now + DEBOUNCE_DELAY);
     }
@@ -50,7 +50,7 @@ impl NameClashDetector {
         &self.faults
     }
 
-    /// Returns the time of the next comparison, if one is scheduled.
+    /// Returns the time of the next check for name clashes, if one is scheduled.
     pub(super) fn due(&self) -> Option<Instant> {
         self.due
     }

@@ -31,9 +31,10 @@ pub(super) struct TrackedContainer {
     pub(super) project: Option<Arc<str>>,
     /// Whether the container was renamed after `records` was computed.
     pub(super) is_renamed: bool,
-    /// Whether the host addresses changed after the container's names were screened.
+    /// Whether the host's addresses have changed since it was decided which of the container's
+    /// names are allowed.
     pub(super) is_screening_stale: bool,
-    /// The inspection details, kept only if names depend on them.
+    /// The details from inspecting the container, kept only if its DNS names depend on them.
     pub(super) details: Option<Arc<ContainerDetails>>,
     /// Whether the aliases in `details` may be out of date.
     pub(super) are_details_stale: bool,
@@ -51,7 +52,8 @@ pub(super) struct TrackedContainer {
     /// The state of the container's rows, or `None` if it has none in the table.
     pub(super) served: Option<ServedContainer>,
     pub(super) inspection: InspectionState,
-    /// Changes with every event, so that outdated inspections can be recognized.
+    /// A counter that changes with every event of the container, so that outdated inspection
+    /// results can be recognized.
     pub(super) generation: u64,
     /// The time of the last event, in Unix nanoseconds on the engine's clock.
     pub(super) last_event: i64,
@@ -62,17 +64,19 @@ pub(super) struct TrackedContainer {
 pub(super) struct ServedContainer {
     /// The container name under which the rows were emitted.
     pub(super) name: Arc<str>,
-    /// Whether the rows are on standby.
+    /// Whether the records are on standby, that is, served only while no other source provides the
+    /// name.
     pub(super) is_standby: bool,
-    /// Whether the rows must be emitted again.
+    /// Whether the container's records must be sent to the record table again.
     pub(super) is_outdated: bool,
-    /// The time to withdraw the rows, set once the container is gone.
+    /// The time to withdraw the container's records, or `None` until the container is gone.
     pub(super) until: Option<Instant>,
-    /// Derived names that linger after the container was renamed.
+    /// The container's previous names, whose derived DNS names are still served for a while after a
+    /// rename.
     pub(super) former: Vec<FormerName>,
 }
 
-/// A previous name of a renamed container, whose derived DNS names still linger.
+/// A previous name of a renamed container, whose derived DNS names are still served for a while.
 #[derive(Debug)]
 pub(super) struct FormerName {
     pub(super) name: Arc<str>,
@@ -90,14 +94,15 @@ pub(super) enum InspectionState {
     /// A request is in flight.
     InFlight {
         failures: u32,
-        /// The container's generation at the time of the request.
+        /// The container's change counter at the time of the request, used to recognize an outdated
+        /// result.
         generation: u64,
     },
     /// The request was refused; [`RefusalBackoff`] schedules the retry.
     ///
     /// [`RefusalBackoff`]: super::refusals::RefusalBackoff
     Refused,
-    /// The request failed and waits for its retry.
+    /// The inspection request failed and will be retried.
     Waiting {
         failures: u32,
         /// The time of the retry.
@@ -105,8 +110,8 @@ pub(super) enum InspectionState {
     },
 }
 
-/// The number of consecutive failed inspections that is reported as a fault. With backoff they take
-/// 3 s.
+/// The number of consecutive failed inspections after which a problem is reported. With backoff,
+/// these attempts take 3 s.
 const MAX_FAILURES: u32 = 6;
 
 impl TrackedContainer {
@@ -146,8 +151,9 @@ impl TrackedContainer {
         }
     }
 
-    /// Marks the addresses as stale. Inspects again even after a refusal, because a second refusal
-    /// triggers a list, which may contain them.
+    /// Marks the container's addresses as stale. The container is inspected again even if that was
+    /// refused before, because a second refusal triggers a fetch of the container list, which may
+    /// contain the addresses.
     pub(super) fn invalidate_address(&mut self) {
         self.is_address_stale = true;
         if self.inspection == InspectionState::Refused {
@@ -195,7 +201,8 @@ impl TrackedContainer {
             .is_some_and(|records| !records.has_rows())
     }
 
-    /// Returns what keeps a running container from having the right records, apart from its labels.
+    /// Returns the problem that keeps a running container from having the right records, if any.
+    /// Label errors are not included.
     pub(super) fn fault(&self, id: &ContainerId) -> Option<InventoryProblem> {
         if self.process != ProcessState::Running {
             return None;

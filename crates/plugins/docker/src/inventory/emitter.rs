@@ -11,8 +11,8 @@ use crate::config::DockerConfig;
 use crate::model::{ContainerId, WorkloadKind};
 use crate::records::ContainerRecords;
 
-/// Returns the default target addresses of a container: its `own` if names are to point there and
-/// it has any, otherwise those of the host.
+/// Returns the default target addresses of a container: the addresses in `own` if its names should
+/// point to the container and `own` is not empty, otherwise those of the host.
 pub(super) fn default_addresses<'a>(
     records: &ContainerRecords,
     own: Option<&'a [IpAddr]>,
@@ -46,7 +46,8 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Emits the rows and desired records of `records` under the source name `name`.
+    /// Adds `records` to the pending changes for the record table and for external publishers,
+    /// under the container or service name `name`.
     pub(super) fn emit(
         &self,
         name: &Arc<str>,
@@ -82,7 +83,7 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Emits the derived rows of a previous container name.
+    /// Adds the records that patterns derive from a previous container name to `actions`.
     pub(super) fn emit_former(&self, former: &FormerName, actions: &mut InventoryActions) {
         if let Some(derived) = &self.config.derived {
             let public = former.records.public(self.config);
@@ -92,8 +93,8 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Withdraws everything that was emitted under `name`. Derived rows are withdrawn only if
-    /// `with_derived` is set.
+    /// Withdraws the records that were emitted under the container or service name `name`. Those
+    /// derived from patterns are withdrawn only if `with_derived` is set.
     pub(super) fn withdraw(
         &self,
         name: &Arc<str>,
@@ -110,7 +111,8 @@ impl<'a> RowEmitter<'a> {
         }
     }
 
-    /// Withdraws the derived rows that were emitted under `name`.
+    /// Withdraws the pattern-derived records that were emitted under the container or service name
+    /// `name`.
     pub(super) fn withdraw_derived(&self, name: &Arc<str>, actions: &mut InventoryActions) {
         if let Some(derived) = &self.config.derived {
             self.push(derived.layer, name, Vec::new(), actions);

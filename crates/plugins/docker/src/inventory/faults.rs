@@ -11,7 +11,8 @@ use crate::flagged::FlaggedName;
 use crate::labels::{IgnoredValues, LabelRequest, MisspelledTarget};
 use crate::model::{ContainerId, WorkloadKind};
 
-/// Maximum number of flagged names per container or service that are reported as problems.
+/// Maximum number of rejected or sensitive names per container or service that are reported as
+/// problems.
 const MAX_FLAGGED: usize = 5;
 
 /// A persistent problem of a container or service that an operator should know about. `name` is the
@@ -24,7 +25,7 @@ pub(crate) enum InventoryProblem {
         name: Arc<str>,
         faults: Arc<LabelDiagnostics>,
     },
-    /// A name is left out, or is served although it is sensitive.
+    /// A requested DNS name is rejected, or is served although it is sensitive.
     Name {
         kind: WorkloadKind,
         id: ContainerId,
@@ -46,13 +47,15 @@ pub(crate) enum InventoryProblem {
         name: Arc<str>,
         networks: String,
     },
-    /// A pattern gives services of two projects one name. The pattern `instead` would not.
+    /// A name pattern gives services of two Compose projects the same DNS name. `instead` is a
+    /// suggested pattern that avoids the clash.
     Clash {
         name: Name,
         projects: [String; 2],
         instead: String,
     },
-    /// The limit is reached, and `name` is the first container or service that is not tracked.
+    /// The limit on containers or services is reached, and `name` is the first one that is not
+    /// tracked.
     TooMany { kind: WorkloadKind, name: Arc<str> },
 }
 
@@ -71,7 +74,7 @@ pub(crate) struct LabelDiagnostics {
     pub(crate) ignored: IgnoredValues,
     pub(crate) misspelt: Option<MisspelledTarget>,
     pub(crate) flagged: Vec<FlaggedName>,
-    /// The first usable name.
+    /// The first valid DNS name that the container or service requests, if any.
     pub(crate) zone: Option<Name>,
 }
 
@@ -113,8 +116,8 @@ impl MislabeledWorkload {
         all
     }
 
-    /// Returns a match for `explain` if this container or service requests `name` and screening
-    /// rejected it.
+    /// Returns a match for `portolan explain` if this container or service requests `name` but is
+    /// not allowed to have it.
     fn rejection_match(&self, name: &Name) -> Option<ContainerMatch> {
         let mut covering = self.faults.flagged.iter().filter(|it| it.covers(name));
         let reason = covering.find_map(|flagged| {
@@ -133,7 +136,8 @@ impl MislabeledWorkload {
 }
 
 impl LabelDiagnostics {
-    /// Collects the problems of a request. Returns `None` if it has none.
+    /// Collects the problems that were found in parsing a container's labels. Returns `None` if
+    /// there are none.
     pub(super) fn from_request(request: LabelRequest) -> Option<Arc<Self>> {
         let is_malformed = request.problems.count > 0 || request.misspelt.is_some();
         (is_malformed || !request.flagged.is_empty()).then(|| {
@@ -148,7 +152,8 @@ impl LabelDiagnostics {
 }
 
 impl ContainerInventory {
-    /// Returns all current faults. The cost depends on their number, not on that of the containers.
+    /// Returns all current problems of containers and services. The cost depends on the number of
+    /// problems, not on that of containers.
     pub(crate) fn faults(&self) -> BTreeSet<InventoryProblem> {
         let faulty = self.faulty.iter();
         let faulty = faulty.filter_map(|id| self.containers.get(id)?.fault(id));

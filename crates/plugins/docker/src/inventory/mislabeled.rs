@@ -27,12 +27,13 @@ impl MislabeledContainers {
         self.0.values().filter(counts).count()
     }
 
-    /// Returns whether any container has a flagged name.
+    /// Returns whether any container requests a name that is sensitive or outside the allowed
+    /// zones.
     pub(super) fn has_flagged(&self) -> bool {
         self.0.values().any(|it| !it.faults.flagged.is_empty())
     }
 
-    /// Returns the running containers.
+    /// Returns the running containers whose labels have problems.
     pub(super) fn offenders(&self) -> impl Iterator<Item = MislabeledWorkload> {
         let running = self.0.iter().filter(|(_, entry)| entry.is_running);
         running.map(|(id, entry)| MislabeledWorkload {
@@ -85,8 +86,9 @@ impl MislabeledContainers {
         }
     }
 
-    /// Prepares for a list, which will show which containers run, except for those that had an
-    /// event meanwhile. Untracked containers are dropped, so that their labels are parsed again.
+    /// Prepares for a new container list, which will show which containers run, except for those
+    /// that had an event meanwhile. Untracked containers are dropped, so that their labels are
+    /// parsed again.
     pub(super) fn prepare_for_list(
         &mut self,
         is_touched: impl Fn(&str) -> bool,

@@ -6,21 +6,23 @@
 
 use std::time::{Duration, Instant};
 
-/// The maximum wait for a result: twice the default timeout of a health check.
+/// The maximum wait for the result of a container's health check: twice the default timeout of such
+/// a check.
 const MAX_WAIT: Duration = Duration::from_mins(1);
 
 const MIN_POLL_DELAY: Duration = Duration::from_millis(200);
 
 const MAX_POLL_DELAY: Duration = Duration::from_secs(2);
 
-/// The time in nanoseconds by which a check may have ended before its event. This avoids polling an
-/// engine that sends the event after the check.
+/// The time in nanoseconds by which a health check may have ended before the event that announces
+/// it. This avoids polling an engine that sends the event after the check.
 const EVENT_LAG: i64 = 500_000_000;
 
 /// A health check whose result has not been seen yet.
 #[derive(Debug)]
 pub(super) struct PendingCheck {
-    /// The time of the event, in nanoseconds since 1970 on the engine's clock.
+    /// The time of the event that announced the health check, in Unix nanoseconds on the engine's
+    /// clock.
     announced: i64,
     since: Instant,
     /// The time of the next inspection.

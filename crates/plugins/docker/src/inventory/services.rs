@@ -27,10 +27,10 @@ pub(super) struct ServiceInventory {
     config: DockerConfig,
     /// The services whose rows are in the table.
     served: BTreeMap<ContainerId, ServedService>,
-    /// The services that were bound to nodes when they last had tasks. Only tasks reveal the
-    /// network.
+    /// The services that were reachable only on the nodes of their tasks when they last had tasks.
+    /// This is remembered because only tasks reveal a service's network.
     bound: BTreeSet<ContainerId>,
-    /// The faults found in the last list.
+    /// The problems found in the last list of Swarm services.
     faults: Vec<InventoryProblem>,
     /// The running services of the last list whose labels have faults.
     offenders: Vec<MislabeledWorkload>,
@@ -47,7 +47,8 @@ struct ServedService {
     records: ContainerRecords,
     /// The addresses of the tasks or their nodes. Empty means the addresses of this host.
     addresses: Vec<IpAddr>,
-    /// Whether the rows are on standby because no task is running.
+    /// Whether the records are on standby (served only while no other source provides the name)
+    /// because no task is running.
     is_standby: bool,
     /// The time to withdraw the rows.
     until: Option<Instant>,
@@ -119,7 +120,7 @@ impl ServiceInventory {
         actions
     }
 
-    /// Withdraws the rows whose linger time is over.
+    /// Withdraws the records of stopped services whose grace period (`linger`) is over.
     fn expire(&mut self, now: Instant, actions: &mut InventoryActions) {
         self.served.retain(|id, served| {
             if served.until.is_none_or(|until| until > now) {
@@ -143,7 +144,8 @@ impl ServiceInventory {
         }
     }
 
-    /// Returns the earliest end of a linger time, at which a new list is needed.
+    /// Returns the earliest time at which a stopped service's records expire and a new service list
+    /// is needed, if any.
     pub(super) fn due(&self) -> Option<Instant> {
         self.served.values().filter_map(|it| it.until).min()
     }
@@ -185,8 +187,8 @@ impl ServiceInventory {
         self.mislabeled_count
     }
 
-    /// Computes a service's desired state in the table, or `None` if it is not to be served. Also
-    /// records problems with its labels.
+    /// Computes a service's desired state in the record table, or `None` if it is not to be served.
+    /// Also records problems with its labels.
     fn evaluate(&mut self, service: &SwarmService) -> Option<ServedService> {
         let name: Arc<str> = service.observed.name.as_str().into();
         let is_standby = service.tasks.is_empty();
@@ -219,7 +221,8 @@ impl ServiceInventory {
 }
 
 impl ServedService {
-    /// Emits the service's rows and desired records.
+    /// Adds the service's records for the record table and for external publishers to the pending
+    /// actions.
     fn emit(
         &self,
         id: &ContainerId,

@@ -10,12 +10,12 @@ use super::emitter::{RowEmitter, default_addresses};
 use super::limits::MAX_LINGER;
 use crate::model::{ContainerId, ProcessState};
 
-/// Maximum number of a container's previous names that linger at the same time.
+/// Maximum number of a renamed container's previous names that are still served at the same time.
 pub(super) const MAX_FORMER_NAMES: usize = 8;
 
 impl ContainerInventory {
-    /// Reconciles a container's rows with its state, requests missing information, and forgets the
-    /// container once it is irrelevant.
+    /// Reconciles a container's DNS records with its state, requests missing information from the
+    /// engine, and forgets the container once it is irrelevant.
     pub(super) fn reconcile(
         &mut self,
         id: &ContainerId,
@@ -75,7 +75,7 @@ impl ContainerInventory {
         }
     }
 
-    /// Serves a container under its current name.
+    /// Emits a container's DNS records under its current container name.
     fn serve(&mut self, id: &ContainerId, actions: &mut InventoryActions) {
         let Some(container) = self.containers.get_mut(id) else {
             return;
@@ -159,7 +159,8 @@ impl ContainerInventory {
         }
     }
 
-    /// Withdraws the derived names of a container's previous names once their linger time is over.
+    /// Withdraws the DNS names derived from a container's previous names once their grace period
+    /// (`linger`) is over.
     fn expire_former_names(
         &mut self,
         id: &ContainerId,
@@ -185,7 +186,8 @@ impl ContainerInventory {
         });
     }
 
-    /// Starts a container's linger time if necessary, and returns whether it is still running.
+    /// Starts the grace period (`linger`) for a stopped container's records if necessary. Returns
+    /// `false` if the period is over or the container has no records.
     fn lingers(&mut self, id: &ContainerId, now: Instant) -> bool {
         let container = self.containers.get_mut(id);
         let Some(served) = container.and_then(|container| container.served.as_mut()) else {
@@ -200,7 +202,8 @@ impl ContainerInventory {
         lingers
     }
 
-    /// Lets a container's rows linger, and withdraws them when the linger time is over.
+    /// Keeps a stopped container's records on standby during the grace period (`linger`), and
+    /// withdraws them when it is over.
     fn retire(&mut self, id: &ContainerId, now: Instant, actions: &mut InventoryActions) {
         if self.lingers(id, now) {
             self.put_on_standby(id, actions);

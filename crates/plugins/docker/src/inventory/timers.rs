@@ -14,7 +14,8 @@ impl ContainerInventory {
         alarm.into_iter().chain(others.into_iter().flatten()).min()
     }
 
-    /// Returns the time at which a service's linger time ends and a new service list is needed.
+    /// Returns the time at which a stopped service's records expire and a new service list is
+    /// needed, if any.
     pub(crate) fn services_due(&self) -> Option<Instant> {
         self.services.due()
     }

@@ -18,7 +18,7 @@ pub(super) struct UnusedNetworks {
     /// The ID, name and networks (escaped for logging) of a container that is only in other
     /// networks.
     example: Option<(ContainerId, Arc<str>, String)>,
-    /// The result of the last call of `review`.
+    /// The problem that the last call of `review` found, if any.
     fault: Option<InventoryProblem>,
 }
 
@@ -53,7 +53,7 @@ impl UnusedNetworks {
         }
     }
 
-    /// Stops using a container as the example.
+    /// Stops citing this container as the example in the problem about unused networks.
     pub(super) fn forget(&mut self, id: &ContainerId) {
         if self
             .example
@@ -64,7 +64,8 @@ impl UnusedNetworks {
         }
     }
 
-    /// Decides whether there is a fault, now that all containers have been seen.
+    /// Decides whether to report the target networks as unused, now that all containers have been
+    /// seen.
     pub(super) fn review(&mut self) {
         let example = self.example.clone().filter(|_| !self.networks.is_empty());
         self.fault = example.map(|(_, name, networks)| InventoryProblem::UnknownNetwork {

@@ -16,14 +16,15 @@ use crate::labels::{
 use crate::model::{Labels, NamingInputs};
 use crate::pattern::DerivedNames;
 
-/// Small enough for a short input to exceed it.
+/// The limit on names per container, small enough for a short fuzz input to exceed it.
 const MAX_NAMES: usize = 8;
 
-/// A description quotes at most a key and two texts of 48 characters, each escaped.
+/// An upper bound on the length of a label error's description, which quotes at most a key and two
+/// texts of 48 characters, each escaped.
 const MAX_DESCRIPTION: usize = 2_048;
 
-/// Treats the input as `KEY=VALUE` lines, which are both the labels and the environment of a
-/// container. A tab in a line stands for a line break. Returns whether there is a name.
+/// Treats the fuzz input as `KEY=VALUE` lines, which are both the labels and the environment of a
+/// container. A tab in a line stands for a line break. Returns whether they yield a DNS name.
 pub fn check(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<String> = text.lines().map(|line| line.replace('\t', "\n")).collect();

@@ -8,13 +8,13 @@ use portolan_text::words;
 /// The keywords that the target label accepts instead of a name.
 const KEYWORDS: [&str; 2] = ["container", "host"];
 
-/// One typo is tolerated for every this many letters of a keyword.
+/// The number of letters of a keyword per tolerated typo.
 const LETTERS_PER_TYPO: usize = 4;
 
 /// The length in octets of the longest word that is compared.
 const MAX_WORD_LEN: usize = 16;
 
-/// A target that is probably a typo of a keyword.
+/// A value of the `portolan.target` label that is probably a typo of a keyword.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MisspelledTarget {
     /// The target as written.

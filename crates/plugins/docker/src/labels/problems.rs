@@ -9,7 +9,7 @@ use crate::escape::escape_for_log;
 pub(crate) struct IgnoredValues {
     /// The total number of ignored values.
     pub(crate) count: u64,
-    /// Descriptions of the first few values, escaped for logging.
+    /// Descriptions of the first few ignored label values, escaped for logging.
     pub(crate) descriptions: Vec<String>,
 }
 

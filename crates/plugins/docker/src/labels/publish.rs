@@ -29,7 +29,8 @@ pub(crate) struct PublishRequest {
     pub(crate) includes_other_names: bool,
     /// Whether Cloudflare should proxy the names, if a label sets that.
     pub(crate) proxied: Option<bool>,
-    /// The publishers to use. Empty means all of them.
+    /// The names of the `publish` directives that should publish the records. Empty means all of
+    /// them.
     pub(crate) publishers: Vec<Arc<str>>,
 }
 

@@ -14,7 +14,7 @@ use crate::network::ContainerNetworks;
 pub(crate) enum LabelTarget {
     /// Addresses of either family.
     Addresses(Vec<IpAddr>),
-    /// The public address, possibly together with fixed addresses.
+    /// This host's public (WAN) address, possibly together with fixed addresses.
     Public(Vec<portolan_target::AddressTarget>),
     /// Another name, served as a CNAME.
     Alias(Name),
@@ -25,8 +25,8 @@ pub(crate) enum LabelTarget {
     Own(Vec<String>),
 }
 
-/// Label with the addresses, or the one name, that names point to; or `host`,
-/// `container` or `container:NETWORK`.
+/// The label that sets what a container's names point to: a list of addresses, one CNAME target,
+/// `host`, `container` or `container:NETWORK`.
 pub const TARGET_LABEL: &str = "portolan.target";
 
 /// Maximum number of addresses in a target.

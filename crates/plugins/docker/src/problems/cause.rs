@@ -4,7 +4,8 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutageCause {
     NoSocket,
-    /// Docker creates a directory for a mount whose source does not exist.
+    /// The path is not a socket. Docker creates a directory for a mount whose source does not
+    /// exist.
     NotASocket,
     NotListening,
     /// The socket has refused connections for longer than a restart takes.
@@ -32,7 +33,7 @@ pub(crate) enum OutageCause {
 }
 
 impl OutageCause {
-    /// Returns whether an engine that restarts passes through this state.
+    /// Returns whether this cause also occurs briefly during a normal restart of the engine.
     pub(crate) fn is_part_of_restart(self) -> bool {
         matches!(
             self,

@@ -9,7 +9,8 @@ use crate::clock::now;
 use crate::error::EngineError;
 use crate::list::ContainerList;
 
-/// The scheduler of one connection's container lists, which fetches one at a time.
+/// The scheduler of container list requests on one engine connection. Only one request is in flight
+/// at a time.
 pub(super) struct ListScheduler {
     /// Whether lists include stopped containers.
     with_stopped: bool,
@@ -17,13 +18,13 @@ pub(super) struct ListScheduler {
     pending: Option<BoxFuture<'static, Result<ContainerList, EngineError>>>,
     /// The time of the next request.
     pub(super) due: Instant,
-    /// Whether another list is needed right after the one in flight.
+    /// Whether the container list must be fetched again right after the request in flight.
     pub(super) needs_another: bool,
     /// The number of consecutive failures.
     pub(super) failures: u32,
 }
 
-/// The delay before a list that an event has triggered.
+/// The delay between an event that requires a new container list and the request for it.
 pub(super) const RELIST_DELAY: Duration = Duration::from_millis(100);
 
 impl ListScheduler {
@@ -48,7 +49,8 @@ impl ListScheduler {
         self.pending.is_none().then_some(self.due)
     }
 
-    /// Schedules a list shortly, because an event requires one.
+    /// Schedules a request for the container list after a short delay, because an event requires
+    /// one.
     pub(super) fn schedule_soon(&mut self, now: Instant) {
         self.needs_another = self.pending.is_some();
         self.due = self.due.min(now + RELIST_DELAY);

@@ -15,7 +15,8 @@ use crate::model::{ContainerEvent, EventAction};
 use crate::pattern::is_task;
 use crate::swarm::SwarmService;
 
-/// The scheduler of one connection's service lists, which fetches one at a time.
+/// The scheduler of requests for the Swarm service list on one engine connection. Only one request
+/// is in flight at a time.
 pub(super) struct ServiceListScheduler {
     /// The request in flight.
     pending: Option<BoxFuture<'static, Result<Vec<SwarmService>, EngineError>>>,
@@ -40,10 +41,11 @@ pub(super) enum ServiceListOutcome {
     Failed,
 }
 
-/// The minimum delay between two lists that no event has triggered.
+/// The minimum delay between two polls of the Swarm service list. Requests that an event triggers
+/// are exempt.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Delay between two lists while nothing changes.
+/// The delay between two polls of the Swarm service list while nothing changes.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The delay before polling an engine again that is not a Swarm manager.
@@ -74,7 +76,8 @@ impl ServiceListScheduler {
         }
     }
 
-    /// Schedules the next list. Returns whether the outcome differs from the previous one.
+    /// Schedules the next request for the service list. Returns whether the outcome of the last
+    /// request differs from the one before.
     pub(super) fn handle_outcome(
         &mut self,
         outcome: ServiceListOutcome,
@@ -93,7 +96,7 @@ impl ServiceListScheduler {
         self.outcome.replace(outcome) != Some(outcome)
     }
 
-    /// Schedules the next list for `time` at the latest.
+    /// Schedules the next request for the service list no later than `time`.
     pub(super) fn list_by(&mut self, time: Instant) {
         self.due = self.due.min(time);
     }

@@ -48,7 +48,8 @@ impl EngineWatcher {
         Ok(actions)
     }
 
-    /// Reports the outcome of a list. `is_new` is set if it differs from the previous one.
+    /// Reports the outcome of a request for the Swarm service list. `is_new` is set if it differs
+    /// from the previous outcome.
     fn report(&self, error: Option<&EngineError>, is_new: bool) {
         let (plugin, endpoint) = (PLUGIN, &self.config.endpoint);
         match error {

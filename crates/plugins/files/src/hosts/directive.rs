@@ -48,9 +48,9 @@ pub const FORM: DirectiveForm = DirectiveForm::new("hosts [FILE... [ZONES...]]")
 pub struct Hosts {
     /// Files, directories and patterns. Default `/etc/hosts`.
     pub files: Vec<PathBuf>,
-    /// Names outside these zones are ignored. Defaults to the block's zones.
+    /// The zones to serve; names outside them are ignored. Defaults to the server block's zones.
     pub zones: Vec<Name>,
-    /// Lines written in the block itself.
+    /// Hosts entries that are written in the directive's block rather than in a file.
     pub inline: Vec<Located<String>>,
     /// TTL in seconds, 1..=65535. Default 3600.
     pub ttl: u32,
@@ -60,10 +60,11 @@ pub struct Hosts {
     pub reload: Option<Duration>,
     /// Whether inotify is used in addition to polling. Only tests turn it off.
     pub notify: bool,
-    /// The unknown names that fall through to the next stage.
+    /// The zones in which queries for unknown names are passed to the next directive, or `None` to
+    /// pass on none.
     pub fallthrough: Option<Fallthrough>,
-    /// Whether types other than A, AAAA and PTR of a known name go to the
-    /// next stage.
+    /// Whether queries for a known name with a type other than A, AAAA or PTR are passed to the
+    /// next directive.
     pub fallthrough_unsupported: bool,
     /// The response to an unknown name. Default SERVFAIL, as in CoreDNS.
     pub unknown_action: UnknownAction,
@@ -263,7 +264,7 @@ fn read_line(words: &mut ArgumentCursor<'_>, scope: &mut DirectiveScope<'_>, hos
         .push(Located::new(line.join(" "), &first.position));
 }
 
-/// Parses `SECONDS`.
+/// Parses the argument of the `ttl` property, in seconds.
 fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
     let Some(token) = words.take() else {
         return Err(words.error("ttl needs a time in second"));
@@ -278,7 +279,7 @@ fn read_ttl(words: &mut ArgumentCursor<'_>) -> Result<u32, ConfigError> {
         .ok_or_else(|| words.error(format!("ttl provided is invalid: {ttl} (1 to 65535)")))
 }
 
-/// Parses `DURATION`, returning `None` for zero, which means never.
+/// Parses the interval of the `reload` property. Returns `None` for zero, which disables reloading.
 fn read_reload(words: &mut ArgumentCursor<'_>) -> Result<Option<Duration>, ConfigError> {
     let Some(token) = words.take() else {
         return Err(words.error("reload needs a duration (zero seconds to disable)"));

@@ -9,7 +9,8 @@ use super::{Hosts, MAX_FILE_SIZE};
 use crate::paths;
 use crate::paths::PathListing;
 
-/// A line of a hosts file that defines a searched name, or would if it were valid.
+/// A line of a hosts file that defines the name being searched for, or would if the line were
+/// valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostsLineMatch {
     /// The path of the file, or `None` for an inline line of the configuration.

@@ -20,7 +20,7 @@ pub(crate) struct HostsParseOptions {
     /// The zones to which names are restricted. An empty list allows every name.
     zones: Arc<[Name]>,
     ttl: u32,
-    /// Whether addresses get PTR rows.
+    /// Whether PTR records are generated for the addresses.
     reverse: bool,
 }
 

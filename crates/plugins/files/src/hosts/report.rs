@@ -7,7 +7,8 @@ use super::parse::ParsedHosts;
 use crate::problems::{BAD_HOSTS_LINES, DOUBTFUL_FILE, with_restart};
 use crate::target::MonitorConfig;
 
-/// Raises or clears the problems of one file. `position` converts a line number to `FILE:LINE`.
+/// Raises or clears the problems about the lines of one hosts file. `position` converts a line
+/// number to `FILE:LINE`.
 pub(super) fn lines(
     reporter: &ProblemReporter,
     target: &MonitorConfig,

@@ -120,8 +120,8 @@ impl HostsTask {
         changes
     }
 
-    /// Sends `changes` if there are any. The first batch is always sent, and includes the inline
-    /// lines.
+    /// Sends `changes` to the record table if there are any. The first batch is always sent, and
+    /// includes the hosts entries that are written in the configuration.
     async fn publish(&mut self, mut changes: Vec<SourceChange>) -> Result<(), FileTaskError> {
         if self.sink.is_fresh() {
             changes.extend(self.inline());
@@ -221,7 +221,7 @@ pub(crate) fn target(config: &Hosts) -> MonitorConfig {
 
 const PLUGIN: &str = "hosts";
 
-/// The file label that metrics use for inline lines.
+/// The value of the metrics' file label for hosts entries that are written in the configuration.
 const INLINE: &str = "inline";
 
 #[cfg(test)]

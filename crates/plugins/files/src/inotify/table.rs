@@ -17,10 +17,12 @@ pub(super) type WatchKey = (i32, Option<OsString>);
 /// The maximum number of files whose unfinished writes are tracked at a time.
 const MAX_WRITTEN: usize = 16_384;
 
-/// The subscribers and the unfinished writes of an inotify instance.
+/// The subscribers of an inotify instance, and the watched files that have been written to but not
+/// yet closed.
 #[derive(Debug, Default)]
 pub(super) struct SubscriberTable {
-    /// Every subscriber of a watch is also listed under the key without a name.
+    /// The subscribers of each watch and directory entry, by ID. Every subscriber of a watch is
+    /// also listed under that watch's key without an entry name.
     subscribers: BTreeMap<WatchKey, BTreeMap<u64, Arc<Notify>>>,
     /// The time of the first write to each file that has not been closed since.
     written: BTreeMap<WatchKey, Instant>,
@@ -63,8 +65,8 @@ impl SubscriberTable {
         }
     }
 
-    /// Returns the watches to remove. There are none while a subscription is in progress, because
-    /// the kernel may just have given it one of them.
+    /// Takes the watch descriptors that have no subscribers left. Returns none while a subscription
+    /// is in progress, because the kernel may just have given one of them to the new subscriber.
     pub(super) fn take_unused(&mut self) -> BTreeSet<i32> {
         match self.in_progress {
             0 => std::mem::take(&mut self.unused),

@@ -42,7 +42,8 @@ pub struct TraefikExternals {
     /// The polling interval, which applies even without change notifications. Only tests change
     /// the default of 5 s.
     pub reload: Duration,
-    /// The zones in which unknown names fall through to the next stage.
+    /// The zones in which queries for unknown names are passed to the next directive, or `None` to
+    /// pass on none.
     pub fallthrough: Option<Fallthrough>,
 }
 

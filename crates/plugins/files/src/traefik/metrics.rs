@@ -14,7 +14,8 @@ pub struct TraefikMetrics {
     pub(crate) reloads: IntCounter,
     /// The number of files that could not be read or parsed.
     pub(crate) parse_errors: IntCounter,
-    /// The query counters, indexed by type (A, AAAA) and then by result (known, unknown).
+    /// The query counters, indexed by type (A, AAAA) and then by whether the name was known (known
+    /// first).
     queries: [[IntCounter; 2]; 2],
 }
 
@@ -69,7 +70,7 @@ impl TraefikMetrics {
         Ok(families)
     }
 
-    /// Counts an A or AAAA query that no earlier stage answered. Other types are ignored.
+    /// Counts an A or AAAA query that no earlier directive answered. Other types are ignored.
     pub fn count_query(&self, qtype: Rtype, is_known: bool) {
         let [v4, v6] = &self.queries;
         let [success, miss] = match qtype {
@@ -108,7 +109,8 @@ impl Drop for TraefikGauges {
     }
 }
 
-/// Updates one contribution `part` to a summed gauge.
+/// Sets `part`, one directive's share of `gauge`, to `value`, and adjusts the gauge by the
+/// difference.
 fn update_gauge(gauge: &IntGauge, part: &mut i64, value: usize) {
     let value = i64::try_from(value).unwrap_or(i64::MAX);
     gauge.add(value - *part);

@@ -23,7 +23,7 @@ pub(crate) struct NameIndex {
 /// The names and the number of bad routers of one Traefik file.
 #[derive(Debug, Default)]
 struct IndexedFile {
-    /// The file's names, except those that exceeded the limit.
+    /// The file's host names, except those beyond the directive's limit on names.
     names: Vec<Name>,
     /// The number of routers that were skipped, wholly or in part.
     bad_count: usize,
@@ -34,7 +34,7 @@ struct IndexedFile {
 pub(crate) struct NameIndexUpdate {
     /// The file's names, or `None` if they are unchanged.
     pub(crate) names: Option<Vec<Name>>,
-    /// The number of names that exceeded the limit.
+    /// The number of the file's names that were dropped because of the directive's limit on names.
     pub(crate) left_out: usize,
 }
 
@@ -97,7 +97,8 @@ impl NameIndex {
         Some(entry)
     }
 
-    /// Adds a reference to `name`. Returns `false` if it is new and the limit has been reached.
+    /// Increments the reference count of `name`. Returns `false` if the name is new and the limit
+    /// on names has been reached.
     fn add_name(&mut self, name: &Name) -> bool {
         if let Some(count) = self.counts.get_mut(name) {
             *count += 1;

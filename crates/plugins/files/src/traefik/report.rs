@@ -21,11 +21,12 @@ pub(super) struct TraefikReporter {
 /// its routers, but the log has a line for each cause.
 #[derive(Debug, Default)]
 struct LoggedWarnings {
-    /// The variables that are missing.
+    /// The unset template variables that have been logged.
     missing: BTreeSet<String>,
-    /// The routers that are ignored for each variable and function.
+    /// The routers that are ignored, by the unset variable or unknown template function that causes
+    /// it.
     lacking: BTreeMap<String, Vec<String>>,
-    /// The functions that are unknown.
+    /// The unknown template functions that have been logged.
     unknown: BTreeSet<String>,
     has_pattern: bool,
 }
@@ -209,7 +210,8 @@ fn bad_routers(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
     )
 }
 
-/// Describes what may keep a valid file from giving all the names that Traefik routes.
+/// Returns the problem that Traefik may route host names that cannot be determined from this valid
+/// file, if that is the case.
 fn unknown_names(path: &str, parsed: &ParsedRouters) -> Option<Problem> {
     let function = parsed
         .unknown_functions

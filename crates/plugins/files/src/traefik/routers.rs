@@ -178,7 +178,8 @@ impl RouterCollector<'_> {
         }
     }
 
-    /// Reports a router that is at or below the top-level `key`, unless it serves as a YAML anchor.
+    /// Reports a router that is misplaced at or below the top-level `key`, where Traefik does not
+    /// read it, unless it serves as a YAML anchor.
     fn misplaced(&mut self, key: &str, router: &str, rule: &str) {
         if !key.starts_with("x-") && !key.starts_with('.') && !self.rules.contains(rule) {
             self.report(router, RouterError::TopLevel(excerpt(key)));
@@ -285,8 +286,9 @@ fn get_ignore_case<'t>(table: &'t toml::Table, key: &str) -> Option<&'t toml::Va
         .map(|(_, value)| value)
 }
 
-/// Blanks the lines that contain only gap markers, such as a block whose condition could not be
-/// evaluated, so that the surrounding text still parses.
+/// Blanks the lines that contain only placeholders for template parts that could not be rendered,
+/// such as a block whose condition could not be evaluated, so that the surrounding text still
+/// parses.
 fn without_lone_gaps(text: &str) -> Cow<'_, str> {
     if !text.contains(is_marker) {
         return text.into();

@@ -39,7 +39,7 @@ pub enum ZoneNaming {
 pub type ZoneForFileName = dyn Fn(&str) -> Option<Name> + Send + Sync;
 
 impl ZoneFileConfig {
-    /// Describes the files to monitor.
+    /// Returns the settings for the monitor of the zone files.
     pub(super) fn target(&self) -> MonitorConfig {
         MonitorConfig {
             plugin: self.plugin,

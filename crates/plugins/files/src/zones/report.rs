@@ -153,7 +153,8 @@ impl ZoneFileReporter {
         }
     }
 
-    /// Reports a directory that has files, such as `example`, but no zone. `None` clears that.
+    /// Reports a directory that contains files, such as `example`, none of which is a zone file. If
+    /// `example` is `None`, clears that problem.
     pub(super) fn no_zones(&self, directory: &str, example: Option<&str>) {
         let problem = example.map(|example| {
             let remedy = "Rename the files, for example to db.example.org for the default pattern, \

@@ -280,7 +280,8 @@ impl ZoneFileTask {
 }
 
 impl MonitoredZone {
-    /// Serves a newly loaded version unless it is unchanged, raising its serial if necessary.
+    /// Serves a newly loaded version of the zone unless it is unchanged, raising its SOA serial if
+    /// the file's has not increased.
     fn serve(&mut self, plugin: &'static str, apex: &Name, loaded: LoadedZone, digest: u64) {
         let file_serial = loaded.zone.soa().serial;
         if let Some(served) = &mut self.served {

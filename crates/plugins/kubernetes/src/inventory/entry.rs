@@ -12,18 +12,20 @@ use crate::object::{KubeObject, ObjectKey, ObjectSpec};
 use crate::outcome::{ObjectOmission, ObjectRecords, OmissionReason};
 use crate::reader::MAX_NAMES;
 
-/// A Kubernetes object with its evaluated names and its hold and linger timers.
+/// A Kubernetes object with its DNS names, and the timers that keep them served for a while after
+/// it loses its addresses or is deleted.
 pub(crate) struct InventoryEntry {
     /// The latest version of the object from the API server.
     listed: Arc<KubeObject>,
-    /// The version that is evaluated, possibly with held addresses. `None` once a deleted object
-    /// has stopped lingering.
+    /// The version of the object from which names are derived, possibly with addresses that it has
+    /// recently lost. `None` once the grace period of a deleted object is over.
     pub(super) object: Option<Arc<KubeObject>>,
-    /// The time until which lost addresses are held.
+    /// The time until which addresses that the object has lost are still served, if any.
     held: Option<Instant>,
-    /// The time until which a deleted object lingers.
+    /// The time until which the names of a deleted object are still served, or `None` if no such
+    /// period is running.
     lingers: Option<Instant>,
-    /// The result of evaluating the object.
+    /// The names and records derived from the object.
     pub(crate) outcome: ObjectRecords,
     /// The names for which another object takes precedence, sorted.
     pub(super) hidden: Vec<Name>,
@@ -99,8 +101,8 @@ impl InventoryEntry {
         (self.listed, self.needs_reading) = (listed, true);
     }
 
-    /// Starts the linger period of an object that is not in the list. Endpoint slices do not
-    /// linger.
+    /// Starts the grace period (`linger`) of an object that the API server no longer lists.
+    /// EndpointSlices get no such period.
     pub(super) fn delete(&mut self, config: &K8sGateway, now: Instant) {
         if self.object.is_some() && self.lingers.is_none() {
             self.lingers = Some(match self.key().kind {
@@ -110,7 +112,7 @@ impl InventoryEntry {
         }
     }
 
-    /// Ends the hold and linger periods that have run out.
+    /// Drops the lost addresses or the deleted object if their grace period has run out.
     pub(super) fn expire(&mut self, now: Instant) {
         if self.lingers.take_if(|until| *until <= now).is_some() {
             (self.object, self.held, self.needs_reading) = (None, None, true);
@@ -120,13 +122,14 @@ impl InventoryEntry {
         }
     }
 
-    /// Returns the earliest end of the hold or linger period.
+    /// Returns the earliest time at which the grace period for lost addresses or for a deleted
+    /// object ends, if any.
     pub(super) fn due(&self) -> Option<Instant> {
         self.held.into_iter().chain(self.lingers).min()
     }
 
-    /// Adds the object's previous names to a result that was computed while a required kind was not
-    /// listed yet.
+    /// Adds the object's previous names to `read`, which may lack them because a resource kind that
+    /// it depends on has not been listed yet.
     pub(super) fn keep_names(&self, read: &mut ObjectRecords) {
         for desired in &self.outcome.names {
             match read.names.binary_search_by(|it| it.name.cmp(&desired.name)) {
@@ -149,7 +152,7 @@ impl InventoryEntry {
         (self.outcome, self.needs_reading) = (outcome, false);
     }
 
-    /// Returns whether the object has an omission with this reason.
+    /// Returns whether a name or value of the object was skipped for `reason`.
     pub(super) fn has(&self, reason: OmissionReason) -> bool {
         match reason {
             OmissionReason::Hidden => !self.hidden.is_empty(),
@@ -186,8 +189,8 @@ impl InventoryEntry {
         rows
     }
 
-    /// Returns the object's desired records for publishers. With `has_grace`, names without an
-    /// address are left unchanged.
+    /// Returns the object's records to publish to external DNS servers. With `has_grace`, names
+    /// without an address are left unchanged there.
     pub(crate) fn desired_records(
         &self,
         config: &K8sGateway,
@@ -269,7 +272,8 @@ impl InventoryEntry {
             })
     }
 
-    /// Returns the end of the hold period, if one of the held addresses is in `values`.
+    /// Returns the time until which the object's lost addresses are still served, if one of them is
+    /// in `values`.
     pub(crate) fn holds(&self, values: &[String]) -> Option<Instant> {
         let kept = &self.object.as_ref()?.status;
         let is_kept = |value: &String| kept.iter().any(|it| it.eq_ignore_ascii_case(value));
@@ -309,7 +313,7 @@ impl InventoryEntry {
             .is_ok()
     }
 
-    /// Returns the object's names that are not hidden by another object.
+    /// Returns the object's names for which no other object takes precedence.
     fn visible_names(&self) -> impl Iterator<Item = &DesiredRecord> {
         self.outcome
             .names

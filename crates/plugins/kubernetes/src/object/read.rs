@@ -104,7 +104,7 @@ fn service(spec: &Value) -> ServiceSpec {
     }
 }
 
-/// Reads a parent of a route, with the verdicts about it in `status`.
+/// Parses a route's parent reference, with the `Accepted` conditions for that parent in `status`.
 fn parent(json: &Value, status: &Value, namespace: &str) -> Option<RouteParent> {
     let key = reference(json, namespace)?;
     let is_its = |it: &&Value| reference(&it["parentRef"], namespace).as_ref() == Some(&key);

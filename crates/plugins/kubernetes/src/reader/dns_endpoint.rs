@@ -61,7 +61,8 @@ impl ObjectReader<'_> {
         self.reject_value(OmissionReason::BadTarget, &record.rtype, message);
     }
 
-    /// Adds records of types that need a zone, such as TXT and MX.
+    /// Adds records that are served from a zone rather than from the record table, such as TXT and
+    /// MX.
     fn zone_records(&mut self, name: &Name, rtype: Rtype, targets: &[Box<str>]) {
         for text in targets {
             match rdata(rtype, text) {

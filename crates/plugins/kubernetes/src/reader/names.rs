@@ -7,8 +7,9 @@ use crate::kind::ResourceKind;
 use crate::outcome::{ObjectOmission, OmissionReason};
 
 impl ObjectReader<'_> {
-    /// Returns the host names of an Ingress or a route, from the source that the annotation
-    /// `chooser` selects. Returns `None` if the object specifies none.
+    /// Returns the host names of an Ingress or a route. With `publish_only`, the annotation
+    /// `chooser` selects whether they come from its spec, its `hostname` annotation or both.
+    /// Returns `None` if the object specifies none.
     pub(super) fn hosts(&mut self, chooser: &str) -> Option<Vec<Name>> {
         let object = self.object;
         let choice = match object.key.kind {
@@ -34,7 +35,7 @@ impl ObjectReader<'_> {
         (annotation.is_some() || !object.hosts.is_empty()).then_some(names)
     }
 
-    /// Records an omission for the names of a `hostname` annotation that is ignored.
+    /// Records the names in an ignored `hostname` annotation as skipped.
     fn omit_annotated(&mut self) {
         let list = self.object.annotations.external(self.config, "hostname");
         let names: Vec<Name> = items(list.unwrap_or_default())
@@ -98,7 +99,7 @@ impl ObjectReader<'_> {
         parents.iter().filter_map(name).collect()
     }
 
-    /// Parses a host name, or records an omission if it is invalid.
+    /// Parses a host name. If it is invalid, records it as skipped and returns `None`.
     pub(super) fn name(&mut self, text: &str) -> Option<Name> {
         Name::from_host(text)
             .inspect_err(|error| {

@@ -24,7 +24,8 @@ impl ObjectReader<'_> {
         }
     }
 
-    /// Sets a property for the names that are added next, unless that exceeds a limit.
+    /// Sets a provider-specific property (external-dns `providerSpecific`) for the names that are
+    /// added next, unless that exceeds a limit.
     pub(super) fn set_property(&mut self, name: &str, value: &str) {
         let known = self.template.provider_specific.as_deref();
         let is_full = known.is_some_and(|it| it.len() >= MAX_PROPERTIES && !it.contains_key(name));

@@ -32,7 +32,7 @@ impl<'a> ObjectReader<'a> {
         }
     }
 
-    /// Adds the names that the route gets through one parent.
+    /// Adds the DNS names that the route gets through one parent Gateway or ListenerSet.
     fn attach(
         &mut self,
         parent: &RouteParent,
@@ -94,8 +94,9 @@ impl<'a> ObjectReader<'a> {
 
     /// Removes the listeners whose selector does not match the namespace of the route.
     ///
-    /// A verdict about several listeners only says that one of them has accepted the route. If
-    /// they all admit the same namespaces, that is enough, and Namespaces need not be listed.
+    /// An `Accepted` condition that covers several listeners only says that one of them has
+    /// accepted the route. If they all admit the same namespaces, that is enough, and Namespaces
+    /// need not be listed.
     fn admitting(&mut self, mut listeners: Vec<&'a GatewayListener>) -> Vec<&'a GatewayListener> {
         let first = listeners.first().map(|it| &it.namespaces);
         let is_selective =

@@ -55,7 +55,8 @@ impl<'a> ObjectReader<'a> {
         }
     }
 
-    /// Adds the name that NS records point to, regardless of annotations and filters.
+    /// Adds the Service's name as a name server that the zones' NS records point to, regardless of
+    /// annotations and filters.
     pub(super) fn name_server(&mut self) {
         if let ObjectSpec::Service(service) = &self.object.spec
             && !self.config.publish_only

@@ -13,7 +13,8 @@ use crate::outcome::{ObjectOmission, OmissionReason};
 #[derive(Default)]
 pub(super) struct ResolvedTargets {
     pub(super) data: Vec<Rdata>,
-    /// Whether the names exist even without data, in which case publishers leave them unchanged.
+    /// Whether the names are waiting for addresses. They then exist even without data, and
+    /// publishers leave their external records unchanged.
     pub(super) are_awaited: bool,
     /// Whether the target is `wan`, for which one address family may be unknown.
     pub(super) are_both_families: bool,
@@ -59,7 +60,7 @@ impl ObjectReader<'_> {
             .filter(|_| self.config.publish_only)
     }
 
-    /// Parses addresses and host names as targets, and records an omission for each invalid one.
+    /// Parses addresses and host names as targets, and records each invalid one as skipped.
     pub(super) fn targets(&mut self, texts: &mut dyn Iterator<Item = &str>) -> ResolvedTargets {
         let mut targets = ResolvedTargets::default();
         for text in texts.take(MAX_TARGETS) {
@@ -90,7 +91,7 @@ impl ObjectReader<'_> {
     }
 }
 
-/// Returns the omission for an object that has no address.
+/// Returns the explanation for skipping the names of an object that has no address.
 pub(super) fn no_address(object: &KubeObject) -> ObjectOmission {
     let (why, remedy) = match object.key.kind {
         ResourceKind::Ingress => (

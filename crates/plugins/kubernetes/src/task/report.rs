@@ -47,7 +47,7 @@ impl KubernetesTask {
     }
 }
 
-/// Reports the lost addresses and omissions of an object that has changed.
+/// Reports the lost addresses and the skipped names and values of an object that has changed.
 pub(super) fn report_object(
     reporter: &ProblemReporter,
     handle: &KubernetesHandle,

@@ -20,13 +20,13 @@ pub struct ZoneReport {
     pub zone: String,
     /// The time of the last successful synchronization.
     pub success: Option<String>,
-    /// The cluster member that publishes the zone, if it is not this one.
+    /// The cluster member that publishes the zone, or `None` if no other member does.
     pub elsewhere: Option<String>,
     /// The current error, if any.
     pub failure: Option<String>,
     /// Advice on fixing the error.
     pub hint: Option<String>,
-    /// The names that are desired or skipped.
+    /// The state of each name that sources want published in the zone, or that the publisher skips.
     pub names: Vec<NameReport>,
 }
 
@@ -39,9 +39,9 @@ pub struct NameReport {
     pub state: String,
     /// The time at which the name entered this state.
     pub since: String,
-    /// The reason why the name is not published.
+    /// The reason why the name is not published, or `None` if it is published.
     pub why: Option<String>,
-    /// The sources that request the name.
+    /// The record sources, such as containers, that request publication of the name.
     pub sources: Vec<String>,
 }
 
@@ -107,8 +107,8 @@ impl Publishers {
         claimable.remedy.as_deref().map(str::to_owned)
     }
 
-    /// Returns the state of a name in one publisher, or `None` if the publisher has nothing to do
-    /// with it.
+    /// Returns the publishing state of a name in one publisher, or `None` if the name is neither in
+    /// its zones nor requested from it.
     pub(super) fn publish_state(
         &self,
         running: &RunningPublisher,
@@ -185,7 +185,7 @@ fn zone((publisher, zone): &ReportKey, report: &ZoneStatus) -> ZoneReport {
     }
 }
 
-/// Converts a name's entry to its API form.
+/// Converts a name's publishing status to its API form.
 fn name(name: String, entry: &NameStatus) -> NameReport {
     NameReport {
         name,

@@ -8,12 +8,13 @@ use tokio::time::{Instant, timeout_at};
 use super::{Publishers, RunningPublisher};
 use crate::explain::{PublicationItem, PublishState};
 
-/// The time that a request waits for the publishers. The command waits longer for its response.
+/// The time that a takeover request waits for the publishers. The command-line client's own timeout
+/// is longer.
 const TIMEOUT: Duration = Duration::from_secs(8);
 
 impl Publishers {
-    /// Takes over the records of a name in every publisher that should publish it, or just in
-    /// `only`, and returns the resulting state of the name in each.
+    /// Takes ownership of a name's existing records in every publisher that should publish it, or
+    /// just in the publisher named `only`. Returns the resulting state of the name in each.
     pub async fn take_over(&self, name: &Name, only: Option<&str>) -> Vec<PublicationItem> {
         let is_meant = |running: &&RunningPublisher| {
             only.is_none_or(|only| only == running.directive.name)

@@ -13,8 +13,9 @@ use super::{
 
 const KEY: &[u8] = b"0123456789abcdef0123456789abcdef";
 
-/// Treats the input as the data of a TXT record, as its text, as the compressed text of an
-/// encrypted record, and as a name. Returns whether one of them is understood.
+/// Fuzzes the ownership record parsers, treating the input as the data of a TXT record, as its
+/// text, as the compressed text of an encrypted record, and as a name. Returns whether any of these
+/// readings parses.
 pub fn check(input: &[u8]) -> bool {
     let seal = OwnershipKey::new(KEY).expect("a valid key");
     let plain = std::str::from_utf8(input).ok();
@@ -78,7 +79,8 @@ fn check_own_names(name: &Name) {
     }
 }
 
-/// Checks that the records of other programs are looked for only beside or below the name.
+/// Checks that other programs' ownership records for `name` are only looked for at sibling names or
+/// subdomains.
 fn check_foreign_names(name: &Name) {
     let parent = name.parent().expect("a host is not the root");
     let affixes = OwnershipAffixes {

@@ -13,8 +13,8 @@ use crate::ownership;
 /// The value that is published instead of addresses that may not be published.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SubstituteTarget {
-    /// These addresses. The list is empty while the public address is unknown, and an unspecified
-    /// address means that its family is unknown.
+    /// These addresses are published instead. The list is empty while the host's public address is
+    /// unknown, and `0.0.0.0` or `::` means that the address of that family is unknown.
     Addresses(Vec<IpAddr>),
     /// A CNAME record that points to this name.
     Alias(Name),
@@ -23,7 +23,7 @@ pub enum SubstituteTarget {
 /// The desired names of a zone, grouped by whether they can be published.
 #[derive(Debug, Default)]
 pub(super) struct ZoneGoals<'w> {
-    /// Names that have a goal, sorted.
+    /// The names that have records to publish, sorted.
     wanted: Vec<&'w Name>,
     /// Desired names whose existing records must stay unchanged.
     pub(super) untouched: BTreeSet<Name>,
@@ -38,9 +38,9 @@ pub(super) enum NameGoal {
     Addresses(BTreeMap<Rtype, RecordSet>),
     /// A CNAME record.
     Alias {
-        /// The acceptable targets. One that is already in the zone is preferred.
+        /// The acceptable CNAME targets. One that is already in the zone is preferred.
         targets: BTreeSet<Name>,
-        /// The RRset's TTL and options, without a value.
+        /// The CNAME RRset's TTL and provider options, with no target filled in yet.
         empty: RecordSet,
     },
 }
@@ -54,19 +54,21 @@ struct MergedRecords {
     has_private: bool,
     /// Whether there are values of a type that is not published.
     has_other_type: bool,
-    /// The types whose addresses a source does not know.
+    /// The address record types (A, AAAA) for which a source does not know the address yet.
     unknown: BTreeSet<Rtype>,
-    /// The lowest TTL.
+    /// The lowest TTL of the merged records in seconds, or `None` before the first is added.
     ttl: Option<u32>,
-    /// Whether any source wants the name proxied, or `None` if no source specifies it.
+    /// Whether any source wants Cloudflare to proxy the name, or `None` if no source specifies it.
     proxied: Option<bool>,
     provider_specific: ProviderSpecific,
 }
 
-/// The reason for a name whose record type the configuration excludes.
+/// The explanation shown for a name that is skipped because the configuration excludes its record
+/// type.
 pub(crate) const OTHER_TYPE: &str = "'types' does not include its type";
 
-/// The reasons for a name that belongs to none of the publisher's zones.
+/// The explanations shown for a name that is skipped because it is in none of the publisher's
+/// zones.
 pub(crate) const NO_ZONE_REASONS: [&str; 2] = [NO_ZONE, FILTERED];
 
 const NO_ZONE: &str = "it is in none of the zones";
@@ -74,8 +76,9 @@ const NO_ZONE: &str = "it is in none of the zones";
 const FILTERED: &str = "the provider's filter excludes it";
 
 impl<'w> ZoneGoals<'w> {
-    /// Merges the desired records of a zone and passes each goal to `each`, along with the types
-    /// whose addresses are unknown. The goals are not collected, to save memory.
+    /// Merges the desired records of a zone by name, and passes the records that each name should
+    /// have to `each`, along with the types whose addresses are unknown. The results are not
+    /// collected, to save memory.
     pub(super) fn merge(
         desired: impl IntoIterator<Item = &'w DesiredRecord>,
         zone: &dyn ZoneContent,
@@ -232,7 +235,7 @@ impl MergedRecords {
         }
     }
 
-    /// Adds a value, if its type is published.
+    /// Adds an RDATA value to the merged records, if the settings allow publishing its type.
     fn add_value(&mut self, value: Rdata, settings: &PlanSettings) {
         if settings.types.contains(&value.rtype()) {
             self.data.insert(value);
@@ -256,7 +259,8 @@ impl MergedRecords {
         })
     }
 
-    /// Builds the name's goal. Addresses take precedence over aliases.
+    /// Converts the merged records into the RRsets that the name should have. Addresses take
+    /// precedence over CNAME records.
     fn into_goal(self, name: &Name, settings: &PlanSettings) -> NameGoal {
         // RFC 2181 §8: a TTL has 31 bits.
         let ttl = self.ttl.unwrap_or(settings.ttl).max(settings.min_ttl);

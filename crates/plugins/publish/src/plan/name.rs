@@ -21,11 +21,11 @@ pub(super) struct NamePlanner<'a> {
 /// The result of planning one name.
 #[derive(Debug, Default)]
 pub(super) struct NameVerdict {
-    /// The change to make, if any.
+    /// The change to make to the name's records, or `None` if they stay as they are.
     pub(super) change: Option<NameChange>,
     /// The reason why some or all of the desired records are not published.
     pub(super) skipped: Option<SkipReason>,
-    /// Whether a takeover would replace the records that block the name.
+    /// Whether the user could publish the name by taking over the existing records that block it.
     pub(super) is_claimable: bool,
 }
 
@@ -56,7 +56,8 @@ impl NamePlanner<'_> {
         existing
     }
 
-    /// Compares a name's existing RRsets with its goal.
+    /// Compares a name's existing RRsets with the records that it should have, and plans the
+    /// change.
     pub(super) fn compare(
         &self,
         name: &Name,
@@ -79,8 +80,8 @@ impl NamePlanner<'_> {
         }
     }
 
-    /// Adds our existing RRsets of the `unknown` types to a goal that lacks them, so that they are
-    /// not deleted.
+    /// Adds our existing RRsets to the desired records in `goal` for the types whose addresses are
+    /// `unknown`, so that they are not deleted.
     pub(super) fn keep_unknown(&self, name: &Name, goal: &mut NameGoal, unknown: &BTreeSet<Rtype>) {
         let NameGoal::Addresses(sets) = goal else {
             return;
@@ -121,8 +122,9 @@ impl NamePlanner<'_> {
         self.settings.types.contains(&rtype)
     }
 
-    /// Plans a name with address records. Both families are treated together: if one is not ours,
-    /// the other is not created, unless `types` excludes the first.
+    /// Plans the changes for a name that should have address records. A and AAAA are treated
+    /// together: if one RRset is not ours, the other is not created, unless the `types` setting
+    /// excludes the first.
     fn addresses(
         &self,
         name: &Name,
@@ -308,14 +310,15 @@ impl NameVerdict {
         }
     }
 
-    /// Creates a verdict that leaves the name unchanged.
+    /// Creates a planning result that skips the name for the given reason.
     fn skip(state: NameState, why: String) -> Self {
         Self::new(None, Some(SkipReason { state, why }))
     }
 }
 
 impl ExistingRrset {
-    /// Returns whether the RRset matches the goal but has no ownership record.
+    /// Returns whether the RRset already has the values desired in `goal` but has no ownership
+    /// record.
     fn is_unowned_match(&self, goal: &NameGoal) -> bool {
         let (RrsetOwner::Unowned, Some(set)) = (&self.owner, &self.set) else {
             return false;
@@ -331,8 +334,8 @@ impl ExistingRrset {
         }
     }
 
-    /// Returns the reason why this RRset blocks the name's goal, if it does. `evicted` is whether
-    /// the goal includes this type.
+    /// Returns the reason why this existing RRset prevents publishing the name, or `None` if it
+    /// does not. `is_wanted` is whether the desired records include this type.
     fn blocks(&self, is_wanted: bool) -> Option<SkipReason> {
         match &self.owner {
             RrsetOwner::Us(_) | RrsetOwner::Claimed(_) => None,

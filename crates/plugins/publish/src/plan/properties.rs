@@ -12,11 +12,11 @@ use crate::model::ModelZone;
 /// The number of random zones to test. Each is derived from a fixed seed.
 const ZONES: u64 = 1_000;
 
-/// The creator of a record in a random zone.
+/// The party that created a record in a randomly generated test zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RecordCreator {
     Us,
-    /// Another owner.
+    /// A publisher with a different owner id.
     OtherOwner,
     /// The program whose records we adopt.
     Adopted,

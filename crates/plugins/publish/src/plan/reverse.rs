@@ -8,8 +8,8 @@ use portolan_table::{DesiredBySource, DesiredRecord};
 
 use super::{ChangeOp, NameState, PlanSettings, SkipReason, ZonePlan};
 
-/// Adds a desired PTR record for each published address, if PTR is a published type and the reverse
-/// name is in one of the `zones`.
+/// Adds a desired PTR record for each published address, if the settings allow publishing PTR
+/// records and the reverse name is in one of the `zones`.
 pub(crate) fn add_pointers(wanted: &mut DesiredBySource, zones: &[Name], settings: &PlanSettings) {
     if !settings.types.contains(&Rtype::PTR) {
         return;

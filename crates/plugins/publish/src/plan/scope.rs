@@ -10,8 +10,9 @@ use regex::Regex;
 pub struct NameScope {
     /// The domains to manage. An empty list means all.
     pub domains: Vec<DomainFilter>,
-    /// The zones that the cluster shares. If there are any, names must also be within one, because
-    /// elsewhere the desired state is incomplete.
+    /// The zones whose names the cluster members share with each other. If there are any, a managed
+    /// name must also be within one, because outside them this member does not know all desired
+    /// records.
     pub shared: Vec<Name>,
     /// The domains to exclude.
     pub excluded: Vec<DomainFilter>,
@@ -21,7 +22,7 @@ pub struct NameScope {
     pub excluded_pattern: Option<Regex>,
 }
 
-/// A domain to include or exclude, with or without its own name.
+/// A filter that matches the names below a domain, and optionally the domain itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DomainFilter {
     /// The name of the domain.

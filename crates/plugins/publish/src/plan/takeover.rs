@@ -7,13 +7,15 @@ use super::name::{ExistingRrset, NamePlanner, NameVerdict};
 use super::zone_index::RrsetOwner;
 use super::{NameChange, NameState, RecordSet};
 
-/// Explains why a proxied record is not taken over. Its origin, once published, stays known.
+/// The text appended to a skip reason to explain why a record that Cloudflare proxies is not taken
+/// over: that would reveal the origin server's address for good.
 const EXPOSES_ORIGIN: &str = ". Cloudflare proxies the record, and a takeover would switch that \
     off: first add the name to 'proxied', or switch the proxy off at Cloudflare";
 
 impl NamePlanner<'_> {
-    /// Plans a desired name. If foreign records block it, takes them over when the user has
-    /// requested that, and otherwise notes whether a takeover would help.
+    /// Plans the changes for a name that should be published. If records that we do not own block
+    /// it, takes them over when the user has requested that, and otherwise notes whether a takeover
+    /// would help.
     pub(super) fn plan_wanted(&self, name: &Name, goal: &NameGoal) -> NameVerdict {
         let mut verdict = self.compare(name, goal, &self.existing_rrsets(name, goal));
         let blocked = verdict.skipped.as_mut();
@@ -42,8 +44,8 @@ impl NamePlanner<'_> {
         verdict
     }
 
-    /// Returns a name's RRsets, marking as claimed those that the goal replaces. Addresses of a
-    /// family that is not desired can stay, so they are not claimed.
+    /// Returns a name's existing RRsets, marking for takeover those that the desired records in
+    /// `goal` replace. Addresses of a family that is not desired can stay, so they are not marked.
     fn claim(&self, name: &Name, goal: &NameGoal) -> Vec<ExistingRrset> {
         let mut all = self.existing_rrsets(name, goal);
         for existing in &mut all {

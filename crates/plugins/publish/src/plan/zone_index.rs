@@ -28,8 +28,8 @@ pub(super) enum RrsetOwner {
     Unowned,
     /// This publisher owns the RRset.
     Us(OwnershipProof),
-    /// An adopted program owns the RRset; holds its owner id and ownership records. One such record
-    /// may cover all types of the name.
+    /// The RRset belongs to another program whose records we are configured to adopt; holds its
+    /// owner id and ownership records. One such record may cover all types of the name.
     Adoptable(String, Vec<OwnershipProof>),
     /// The user has requested a takeover, which deletes these ownership records of other owners.
     Claimed(Vec<OwnershipProof>),
@@ -37,11 +37,11 @@ pub(super) enum RrsetOwner {
     Other(SkipReason),
 }
 
-/// An ownership record found where one of the programs in `adopt` keeps them.
+/// An ownership record of another program, such as external-dns, that the `adopt` setting lists.
 pub(super) struct ForeignOwnershipRecord {
     owner: String,
     pub(super) proof: OwnershipProof,
-    /// Whether `adopt` lists the record's owner id.
+    /// Whether the `adopt` setting lists the record's owner id, so that its RRset may become ours.
     is_adopted: bool,
     /// Whether the record's name follows the program's current naming scheme.
     is_current: bool,
@@ -179,8 +179,8 @@ impl<'z> ZoneIndex<'z> {
         }
     }
 
-    /// Returns the owner id that other programs record for an RRset and, if that owner is adopted,
-    /// its ownership records.
+    /// Returns the owner id that other programs record for an RRset and, if the `adopt` setting
+    /// lists that owner, its ownership records.
     ///
     /// external-dns leaves records of its old format behind, and reads one only if there is no
     /// current one. Such a record does not reserve a type that the name does not have.
@@ -203,8 +203,8 @@ impl<'z> ZoneIndex<'z> {
         (owner, proofs)
     }
 
-    /// Returns the ownership records that the programs in `adopt` keep for an RRset, regardless of
-    /// their owner id.
+    /// Returns the ownership records that the programs listed in the `adopt` setting keep for an
+    /// RRset, regardless of their owner id.
     pub(super) fn foreign_records(&self, name: &Name, rtype: Rtype) -> Vec<ForeignOwnershipRecord> {
         let mut records = Vec::new();
         for adopted in &self.settings.adopt {

@@ -14,7 +14,7 @@ pub(super) struct RrsetDiff {
     pub(super) targets: String,
     pub(super) old: String,
     pub(super) new: String,
-    /// The aspects that differ.
+    /// A description of the aspects in which the old and the new RRset differ.
     pub(super) changes: String,
 }
 

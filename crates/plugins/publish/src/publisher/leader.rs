@@ -19,14 +19,17 @@ use crate::report::ZoneStatus;
 pub(super) struct Candidacy {
     election: PublisherElection,
     others: watch::Receiver<PeerPublishState>,
-    /// The job id, which is the same for publishers that can replace each other.
+    /// The id of the publishing job, which is the same for publishers on different cluster members
+    /// that can replace each other.
     job: u64,
 }
 
-/// The number of consecutive failures after which a member lets another one take over.
+/// The number of consecutive failed cycles after which the publishing cluster member lets another
+/// one take over.
 const STEP_DOWN_FAILURES: u32 = 5;
 
-/// The interval at which a member that has stepped down probes the provider.
+/// The interval at which a cluster member that gave up publishing after failures checks whether the
+/// provider works again.
 const PROBE_INTERVAL: Duration = Duration::from_mins(5);
 
 impl<P: Provider> Publisher<P> {
@@ -48,7 +51,8 @@ impl<P: Provider> Publisher<P> {
         });
     }
 
-    /// Returns the member that publishes, or `None` until the election is decided.
+    /// Returns the cluster member that is elected to publish, or `None` until the election is
+    /// decided.
     fn leader(&self) -> Option<&JobLeader> {
         self.candidacy
             .as_ref()
@@ -61,7 +65,7 @@ impl<P: Provider> Publisher<P> {
         self.leader() == Some(&JobLeader::ThisMember)
     }
 
-    /// Returns the name of the other member that publishes instead of this one, if any.
+    /// Returns the name of the other cluster member that publishes instead of this one, if any.
     pub(super) fn remote_leader(&self) -> Option<String> {
         match self.leader()? {
             JobLeader::ThisMember => None,
@@ -69,8 +73,8 @@ impl<P: Provider> Publisher<P> {
         }
     }
 
-    /// Returns whether a zone is scheduled. On standby, that is only the case to check whether a
-    /// failure has ended.
+    /// Returns whether cycles should run for a zone: always while this cluster member publishes,
+    /// and otherwise only after a failure, to check whether it has ended.
     pub(super) fn is_scheduled(&self, zone: &ManagedZone) -> bool {
         self.is_active() || zone.schedule.failures() > 0
     }
@@ -87,7 +91,8 @@ impl<P: Provider> Publisher<P> {
         }
     }
 
-    /// Handles an update of the other members' state, including a change of leader.
+    /// Handles an update of the other cluster members' publishing state, including a change of
+    /// leader.
     pub(super) fn on_cluster_update(&mut self, others: PeerPublishState) {
         let (before, now) = (self.leader().cloned(), Instant::now());
         self.config.plan.scope.shared.clone_from(&others.zones);
@@ -155,7 +160,8 @@ impl<P: Provider> Publisher<P> {
         self.store_report(zone);
     }
 
-    /// Skips deletions while a member that may want the names is missing.
+    /// Removes deletions from `plan` while a cluster member that may want those names published is
+    /// missing.
     pub(super) fn skip_unsafe_deletions(&self, plan: &mut ZonePlan) {
         let Some(uncertainty) = &self.others.incomplete_reason else {
             return;
@@ -170,7 +176,8 @@ impl<P: Provider> Publisher<P> {
 }
 
 impl Candidacy {
-    /// Waits until the other members' state changes, or forever outside a cluster. Cancel safe.
+    /// Waits until the other cluster members' publishing state changes, or forever outside a
+    /// cluster. Cancel safe.
     pub(super) async fn changed(candidacy: &mut Option<Self>) -> PeerPublishState {
         if let Some(candidacy) = candidacy
             && candidacy.others.changed().await.is_ok()

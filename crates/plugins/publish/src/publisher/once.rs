@@ -12,21 +12,24 @@ use crate::ownership::PUBLISHED_TYPES;
 use crate::plan::{DeletionLimit, NameState, SyncPolicy};
 use crate::provider::Provider;
 
-/// The result of a single publishing run. When zones differ, the later variant prevails.
+/// The result of a one-shot publishing run. If the zones have different results, the variant
+/// declared last among them counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RunResult {
     /// We owned no record and created none, which suggests a configuration error.
     Empty,
     /// The zones are in sync.
     Done,
-    /// Some changes were held or refused, or it was a dry run.
+    /// Some changes were held back for confirmation or refused by the provider, or it was a dry
+    /// run.
     Incomplete,
     /// A zone could not be read or changed.
     Failed,
 }
 
 impl<P: Provider> Publisher<P> {
-    /// Runs one cycle in each zone. Names do not linger: no later cycle would delete them.
+    /// Synchronizes each zone once. Names that are no longer desired are deleted without the
+    /// `linger` delay, since no later cycle would delete them.
     pub async fn once(mut self) -> RunResult {
         self.is_once = true;
         self.config.linger = Duration::ZERO;

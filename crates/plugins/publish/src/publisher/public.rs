@@ -18,13 +18,15 @@ use crate::plan::{
 /// that contain it.
 pub(super) struct PublicAddressTracker {
     changes: watch::Receiver<PublicAddresses>,
-    /// The current and the previous address. Sources may briefly still want the previous one.
+    /// The host's current and previous public addresses. Sources may briefly still want the
+    /// previous ones published.
     known: [PublicAddresses; 2],
-    /// Receives the records of a zone that contain the address.
+    /// The callback that receives the records of a zone that contain the host's public address.
     on_records: Box<PublicRecordsCallback>,
     /// The zones that have been reported to `on_records`.
     zones: BTreeSet<Name>,
-    /// The addresses that were written to records since the last report.
+    /// The names and public addresses that were written to the provider since the last call of
+    /// `on_records`.
     written: BTreeSet<(Name, IpAddr)>,
 }
 
@@ -49,7 +51,8 @@ impl<P> Publisher<P> {
         self.refresh_public();
     }
 
-    /// Reads the current public address. Returns whether the `target` depends on it.
+    /// Reads the host's current public address. Returns whether the publisher's `target` setting
+    /// depends on it.
     fn refresh_public(&mut self) -> bool {
         let Some(public) = &mut self.public else {
             return false;
@@ -72,7 +75,8 @@ impl<P> Publisher<P> {
         }
     }
 
-    /// Remembers the records with the public address whose values a change has replaced.
+    /// Remembers the records to which `change` has written the host's public address, for the next
+    /// report.
     pub(super) fn note_written(&mut self, change: &plan::NameChange) {
         let Some(public) = &mut self.public else {
             return;
@@ -169,7 +173,8 @@ fn resolve_targets(public: &PublicAddresses, targets: &[AddressTarget]) -> Vec<I
     filled.resolve(targets)
 }
 
-/// Returns the state of a record after its zone has been listed, but before changes are applied.
+/// Returns the sync state of a record with the public address after its zone has been listed, but
+/// before changes are applied.
 pub(super) fn before_changes(plan: &plan::ZonePlan, name: &Name) -> RecordSyncState {
     match plan.skipped.contains_key(name)
         || plan
@@ -182,7 +187,8 @@ pub(super) fn before_changes(plan: &plan::ZonePlan, name: &Name) -> RecordSyncSt
     }
 }
 
-/// Returns the state of a record after a cycle. `skipped` is `None` if the cycle failed.
+/// Returns the sync state of a record with the public address after a cycle. `skipped` is `None` if
+/// the cycle failed.
 pub(super) fn after_changes(
     skipped: Option<&BTreeMap<Name, SkipReason>>,
     name: &Name,

@@ -13,7 +13,8 @@ use crate::error::PublishError;
 use crate::plan::{ChangeOp, NameState, SkipReason, ZonePlan, keep_pointers, plan};
 use crate::provider::{ApplyResult, ChangeOutcome, NameLookups, Provider};
 
-/// Maximum number of times that one cycle lists a zone that keeps changing concurrently.
+/// Maximum number of times that one synchronization lists a zone that another writer keeps
+/// changing.
 const MAX_ROUNDS: usize = 3;
 
 /// Maximum number of changed names that are logged per batch.

@@ -133,7 +133,7 @@ impl<P: Provider> Publisher<P> {
         tracing::warn!(plugin = "publish", publisher, %zone, %name, state, problem, hint, "name left alone: {why}");
     }
 
-    /// Updates the gauges from the current reports and schedules.
+    /// Updates the publisher's Prometheus gauges from the status and the schedule of its zones.
     pub(super) fn gauge(&mut self) {
         let publisher = &*self.config.name;
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
@@ -217,7 +217,8 @@ fn sources(names: &[&Name], wanted: &DesiredBySource) -> Vec<Arc<Vec<String>>> {
     all
 }
 
-/// Determines how strongly each skipped name is requested.
+/// Determines for each skipped name whether its publication was requested explicitly, only as one
+/// of all names, or not at all.
 fn demands<'w>(
     desired: &[&'w DesiredRecord],
     skipped: &BTreeMap<Name, SkipReason>,

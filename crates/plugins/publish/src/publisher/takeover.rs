@@ -48,7 +48,7 @@ impl TakeoverQueue {
 }
 
 impl<P: Provider> Publisher<P> {
-    /// Returns a handle for takeovers while the publisher runs.
+    /// Returns a handle for requesting that the running publisher take over existing records.
     pub fn takeovers(&self) -> TakeoverHandle {
         TakeoverHandle(self.requests.sender.clone())
     }
@@ -58,7 +58,7 @@ impl<P: Provider> Publisher<P> {
         self.config.plan.take_over = names;
     }
 
-    /// Runs a cycle for a request in the zone of its name.
+    /// Handles a takeover request by synchronizing the zone that contains the requested name.
     pub(super) async fn on_takeover(&mut self, TakeoverRequest { name, done }: TakeoverRequest) {
         if done.is_closed() || !self.is_active() {
             return;

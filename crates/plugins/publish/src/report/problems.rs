@@ -39,14 +39,15 @@ const PLUGIN: &str = "publish";
 pub(crate) enum PublishDemand {
     /// No source wants the name, so the publisher would delete it or leave it alone.
     None,
-    /// The name is included only because all of the server's names are, and some of those are never
-    /// meant to be published.
+    /// The name is requested only because the publisher is set to publish all local names, some of
+    /// which are never meant to be published.
     AllNames,
-    /// A label or an annotation requests the name.
+    /// A container label or a Kubernetes annotation requests publication of the name.
     Explicit,
 }
 
-/// Returns the problem that the names of a server block cannot be gathered for its publishers.
+/// Builds the problem that is reported when a server block's names cannot be collected for its
+/// publishers.
 pub(crate) fn names_not_gathered() -> Problem {
     let title = "The names of a server block cannot be collected for publishing.";
     waiting(String::new(), title.to_owned())

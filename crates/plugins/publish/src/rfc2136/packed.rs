@@ -10,7 +10,7 @@ use crate::plan::ZoneContent;
 #[derive(Debug)]
 pub struct PackedZone {
     apex: Name,
-    /// Owners in wire form, each followed by its RRset.
+    /// The zone's data: owner names in wire form, each followed by its RRset.
     octets: Vec<u8>,
     /// For each RRset, the offsets of its owner, of its records and of its end.
     spans: Vec<[usize; 3]>,
@@ -33,13 +33,13 @@ impl PackedZone {
         }
     }
 
-    /// Returns the owner and the RRset of a span.
+    /// Returns the owner name in wire form and the RRset stored at the given offsets in `octets`.
     fn at(&self, [begin, middle, end]: [usize; 3]) -> (&[u8], RrsetRef<'_>) {
         let part = |from, to| self.octets.get(from..to).unwrap_or_default();
         (part(begin, middle), RrsetRef::from_wire(part(middle, end)))
     }
 
-    /// Appends an owner, and the RRset that `write` appends.
+    /// Appends an owner name in wire form, then calls `write` to append its RRset.
     fn push(&mut self, owner: &[u8], write: impl FnOnce(&mut Vec<u8>)) {
         let begin = self.octets.len();
         self.octets.extend_from_slice(owner);

@@ -42,8 +42,8 @@ pub(crate) enum UpdateOperation {
     DeleteText(Name, Box<[u8]>),
 }
 
-/// The types that must be absent before a CNAME record is created. A and AAAA are added unless they
-/// are ours.
+/// The types that must be absent at a name before a CNAME record is created there. A and AAAA must
+/// be absent too, unless we own those RRsets.
 const CNAME_CONFLICTS: [Rtype; 18] = [
     Rtype::TXT,
     Rtype::MX,

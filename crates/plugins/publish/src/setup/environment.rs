@@ -24,13 +24,14 @@ use crate::secret;
 use crate::secret::{KeyIdentity, PublishKey};
 use crate::settings::Publish;
 
-/// The prefix of the flags that configure a single server.
+/// The prefix of the external-dns-docker flags that configure a single RFC 2136 server.
 const SERVER_FLAG_PREFIX: &str = "rfc2136-";
 
-/// The prefix of the flags that configure one of several zones. The zone's name follows it.
+/// The prefix of the external-dns-docker flags that configure one of several zones. The zone's name
+/// follows it.
 const ZONE_FLAG_PREFIX: &str = "rfc2136-zone-";
 
-/// The suffixes of the per-zone flags, longest first.
+/// The suffixes of external-dns-docker's per-zone flags, longest first.
 const ZONE_FLAG_SUFFIXES: [&str; 9] = [
     "-tsig-secret-file",
     "-tsig-secret",
@@ -43,7 +44,7 @@ const ZONE_FLAG_SUFFIXES: [&str; 9] = [
     "-zone",
 ];
 
-/// The supported flags that are not specific to a server.
+/// The supported external-dns-docker flags that are not specific to one DNS server.
 const COMMON_FLAGS: [&str; 11] = [
     "owner-id",
     "interval",
@@ -63,8 +64,8 @@ const COMMON_FLAGS: [&str; 11] = [
 /// The default owner ID of external-dns-docker.
 const DEFAULT_OWNER: &str = "external-dns-docker";
 
-/// Flags that have no effect here: the name, the value that causes no warning, and what to do
-/// instead.
+/// The external-dns-docker flags that Portolan ignores, each with its name, the value that causes
+/// no warning, and advice on what to do instead.
 const IGNORED_FLAGS: [(&str, &str, &str); 6] = [
     (
         "rfc2136-config-file",

@@ -27,7 +27,7 @@ impl PublishProvider {
         })
     }
 
-    /// Sets this provider and its defaults and limits on a publisher.
+    /// Sets this provider in the `publish` settings, along with the provider's defaults and limits.
     pub(super) fn apply_to(self, publish: &mut Publish) {
         publish.provider = self;
         publish.name = self.name().to_owned();

@@ -140,8 +140,9 @@ pub(super) fn parse_network(text: &str) -> Result<AddressRange, String> {
     }
 }
 
-/// Parses the arguments of `target`: a list of addresses or one CNAME target. If they refer to the
-/// public address, the substitute is empty and they are returned beside it.
+/// Parses the arguments of `target`: a list of addresses or one CNAME target. Arguments that refer
+/// to the host's public address are returned in the second element, with an empty address list in
+/// the first.
 pub(super) fn parse_target(
     texts: &[&str],
 ) -> Result<(SubstituteTarget, Vec<AddressTarget>), String> {

@@ -14,16 +14,19 @@ use crate::error::PublishError;
 use crate::plan::{ChangeOp, NameChange, OwnershipMode};
 use crate::provider::ChangeOutcome;
 
-/// The progress of applying one plan, and the evidence that it gives about the provider's health.
+/// The progress of writing one zone's planned changes to an HTTP provider, with the counts that
+/// distinguish an outage from refused names.
 #[derive(Default)]
 pub(super) struct ApplyProgress {
     /// The outcomes of the changes handled so far, in order.
     pub(super) outcomes: Vec<ChangeOutcome>,
-    /// The listing fetched after the last write that a webhook refused.
+    /// The zone's records as listed again after the webhook last refused a write, or `None` if it
+    /// has refused none.
     relisted: Option<ListedRecords>,
     /// Whether the provider has applied any write, even partly.
     has_written: bool,
-    /// Whether a failed request has left changes that no successful request has followed.
+    /// Whether a failed request has left changes at the webhook with no successful request since.
+    /// Some webhooks activate changes only at the end of a successful request.
     is_uncommitted: bool,
     /// The number of consecutive names that were refused for the first time.
     refused: usize,
@@ -34,10 +37,12 @@ pub(super) struct ApplyProgress {
 /// The number of consecutively refused names after which the rest wait for the next cycle.
 const MAX_CONSECUTIVE_REFUSALS: usize = 16;
 
-/// After this many consecutive names are lost, the webhook seems to delete but not to create.
+/// The number of consecutive names whose old records could not be restored, after which the webhook
+/// is assumed to delete records but not create them.
 const MAX_LOST: usize = 3;
 
-/// The time for which a name is remembered that failed while other writes succeeded.
+/// The time for which the provider remembers a name whose write failed while other writes
+/// succeeded.
 const REJECTED_RETENTION: Duration = Duration::from_hours(2);
 
 impl HttpProvider {
@@ -145,7 +150,8 @@ impl HttpProvider {
         Ok(())
     }
 
-    /// Sends one batch, and notes what the next listing is expected to show.
+    /// Sends one batch of changes to the provider, and notes what the next listing of the zone is
+    /// expected to show.
     async fn send_batch(
         &mut self,
         zone: &Name,
@@ -178,9 +184,9 @@ impl HttpProvider {
         Ok(outcome)
     }
 
-    /// Executes the steps of a batch. A webhook that refuses them may have applied some, so the
-    /// zone is listed again and further attempts use that listing. If the batch `is_alone`, meaning
-    /// a single name, a refusal is rolled back.
+    /// Executes the RRset writes of a batch. A webhook that refuses them may have applied some, so
+    /// the zone is listed again and further attempts use that listing. If the batch has a single
+    /// name (`is_alone`), a refused write is rolled back.
     async fn attempt(
         &mut self,
         zone: &Name,

@@ -23,13 +23,14 @@ pub struct ApiClient {
     token: Option<ApiToken>,
     /// The timeout for one request and its response.
     timeout: Duration,
-    /// Tracks the connection tasks.
+    /// The tracker of the tasks that drive the HTTP connections.
     tasks: TaskTracker,
     /// The TLS configuration, loaded on first use.
     tls: Option<Arc<ClientConfig>>,
     /// The media type of requests and responses.
     pub(super) media_type: &'static str,
-    /// Whether 500 in response to a POST may be the refusal of a record.
+    /// Whether HTTP status 500 in response to a POST may mean that the provider refused a record,
+    /// rather than an outage.
     pub(super) refuses_with_500: bool,
     /// The end of the pause that the provider imposed with a 429 response.
     blocked_until: Instant,
@@ -93,9 +94,9 @@ impl ApiClient {
         }
     }
 
-    /// Ends the cycle before a write if the rate limit is nearly used up, because the listing would
-    /// be stale after the pause. The next write is always allowed, so that other programs cannot
-    /// starve this one.
+    /// Fails with a rate limit error, ending the synchronization cycle, if the provider's rate
+    /// limit is nearly used up. Waiting instead would make the zone listing stale. The next write
+    /// is always allowed, so that other programs cannot starve this one.
     pub(super) fn may_write(&mut self) -> Result<(), PublishError> {
         let left = self.paused_until.saturating_duration_since(Instant::now());
         self.has_yielded = !left.is_zero() && !self.has_yielded;

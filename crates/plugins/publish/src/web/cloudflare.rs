@@ -21,16 +21,18 @@ pub struct CloudflareApi {
     given: BTreeMap<Name, String>,
     /// The zone ids that were looked up.
     found: BTreeMap<Name, String>,
-    /// The configured comment for records, which follows the ownership text if there is one.
+    /// The configured comment for records. It follows the ownership marker if ownership is recorded
+    /// in comments.
     comment: String,
-    /// Whether the last batch was refused because the zone's record quota is exhausted.
+    /// Whether Cloudflare refused the last batch of changes because the zone's record quota is
+    /// exhausted.
     pub(super) is_full: bool,
 }
 
 /// The minimum and maximum TTL that Cloudflare accepts, in seconds.
 pub(crate) const TTL_LIMITS: (u32, u32) = (60, 86_400);
 
-/// Maximum number of operations per batch on the free plan.
+/// Maximum number of operations per batch request on Cloudflare's free plan.
 pub(super) const MAX_OPERATIONS: usize = 200;
 
 /// The error codes that mean the zone has changed since it was listed: a record is missing,
@@ -103,7 +105,7 @@ impl CloudflareApi {
         }
     }
 
-    /// Executes the steps in one transaction.
+    /// Sends the RRset writes and deletions to Cloudflare as one transaction.
     pub(super) async fn write(
         &mut self,
         client: &mut ApiClient,
@@ -126,8 +128,9 @@ impl CloudflareApi {
     }
 }
 
-/// Builds the body of a batch request. Objects are changed in place, since deletions and additions
-/// reach Cloudflare's servers one by one. A patch keeps tags and settings, which a put would reset.
+/// Builds the body of a Cloudflare batch request. Records are changed in place, since deletions and
+/// additions reach Cloudflare's servers one by one. A patch keeps a record's tags and settings,
+/// which a put would reset.
 fn batch(steps: &[WriteStep], comment: impl Fn(&str) -> String) -> Value {
     let [mut deletes, mut patches, mut posts] = [const { Vec::new() }; 3];
     for step in steps {

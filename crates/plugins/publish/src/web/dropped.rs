@@ -14,15 +14,16 @@ use crate::plan::NameChange;
 /// The RRsets of a zone whose ownership records were written but have not appeared in a listing.
 #[derive(Debug, Default)]
 pub(super) struct UnlistedOwnership {
-    /// The values that each RRset may have while it is ours.
+    /// For each RRset, the values that we sent, by which it is recognized as ours.
     values: BTreeMap<RrsetKey, BTreeSet<Rdata>>,
-    /// The number of these RRsets that the last listing showed without an ownership record.
+    /// The number of RRsets that the provider last listed without the ownership record that we
+    /// wrote for them.
     pub(super) dropped: usize,
 }
 
 impl UnlistedOwnership {
-    /// Records the values of a change that is sent, and its new ownership records once it
-    /// `is_accepted`.
+    /// Remembers the values of a change that is sent to the provider and, if the change
+    /// `is_accepted`, the ownership records that it creates.
     pub(super) fn note(&mut self, change: &NameChange, is_accepted: bool) {
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
@@ -35,8 +36,8 @@ impl UnlistedOwnership {
         }
     }
 
-    /// Returns the RRsets that a listing shows with our values but without their ownership records,
-    /// and forgets the others.
+    /// Returns the RRsets that the provider lists with our values but without their ownership
+    /// records, and stops tracking all other RRsets.
     pub(super) fn check(
         &mut self,
         records: &ListedRecords,

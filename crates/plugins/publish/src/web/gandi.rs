@@ -53,7 +53,8 @@ impl GandiApi {
         client.pages(&path, open, |item| record(item, apex)).await
     }
 
-    /// Executes the steps of one name. If one is refused, the earlier ones are undone.
+    /// Sends the RRset writes and deletions of one name to Gandi. If one is refused, the earlier
+    /// ones are undone.
     pub(super) async fn write(
         &self,
         client: &mut ApiClient,

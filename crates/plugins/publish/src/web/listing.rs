@@ -12,12 +12,12 @@ use crate::ownership;
 use crate::ownership::OwnershipNames;
 use crate::plan::{NameScope, ZoneContent};
 
-/// A zone from an HTTP provider, in the form that the planner reads. Every kind of ownership is
-/// represented as a TXT ownership record.
+/// A zone as listed by an HTTP provider, in the form used to plan changes. Ownership is always
+/// represented as TXT records, even if it is really recorded in comments or in memory.
 pub struct ZoneListing {
     apex: Name,
-    /// The RRsets in wire form, and whether each is proxied. Data is stored only for publishable
-    /// types and TXT.
+    /// The RRsets in wire form, and whether Cloudflare proxies each. Data is stored only for
+    /// publishable types and TXT.
     sets: BTreeMap<RrsetKey, (Vec<u8>, bool)>,
     /// The names that the provider's domain filter accepts.
     pub(super) scope: NameScope,
@@ -34,7 +34,7 @@ pub(super) type ListedRecords = BTreeMap<RrsetKey, Vec<ListedRecord>>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ListedRecord {
     pub(super) ttl: u32,
-    /// The values as they were listed.
+    /// The record values in text form, as the provider listed them.
     pub(super) values: Vec<String>,
     /// Whether Cloudflare proxies the record.
     pub(super) is_proxied: bool,
@@ -131,7 +131,8 @@ impl ZoneContent for ZoneListing {
     }
 }
 
-/// Returns the owner id in a word of a comment, if the word is an ownership text.
+/// Returns the owner id in one word of a record's comment, or `None` if the word is not an
+/// ownership marker.
 pub(super) fn comment_owner(word: &str) -> Option<String> {
     ownership::owner_id(word, "external-dns")
 }

@@ -20,8 +20,8 @@ pub(super) struct SourceProperties(pub(super) BTreeMap<RrsetKey, Arc<ProviderSpe
 const FIELD: &str = "providerSpecific";
 
 impl SourceProperties {
-    /// Treats desired properties as already set if an RRset is listed with them, as happens after a
-    /// restart.
+    /// Treats the provider-specific properties in `plan` as already set if the provider lists the
+    /// RRset with them, as happens after a restart.
     pub(super) fn recognize(&mut self, plan: &mut ZonePlan, records: &ListedRecords) {
         for change in &mut plan.changes {
             for part in &mut change.parts {
@@ -40,7 +40,7 @@ impl SourceProperties {
         }
     }
 
-    /// Records the properties of a change that was applied.
+    /// Remembers the provider-specific properties that an applied change has set.
     pub(super) fn note(&mut self, change: &NameChange) {
         for part in &change.parts {
             let key = (change.name.clone(), part.rtype);
@@ -53,7 +53,7 @@ impl SourceProperties {
     }
 }
 
-/// Reads the properties of an endpoint.
+/// Reads the provider-specific properties of an external-dns endpoint (an RRset in JSON).
 pub(super) fn read(endpoint: &Value) -> ProviderSpecific {
     let items = endpoint[FIELD].as_array().into_iter().flatten();
     items
@@ -61,7 +61,7 @@ pub(super) fn read(endpoint: &Value) -> ProviderSpecific {
         .collect()
 }
 
-/// Adds those properties to an endpoint that it does not have yet.
+/// Adds to an external-dns endpoint those provider-specific `properties` that it does not have yet.
 pub(super) fn add(endpoint: &mut Value, properties: &ProviderSpecific) {
     let known = read(endpoint);
     let missing = properties.iter();
@@ -75,7 +75,8 @@ pub(super) fn add(endpoint: &mut Value, properties: &ProviderSpecific) {
     }
 }
 
-/// Returns the properties of listed records, except those that a source has set (`given`).
+/// Returns the provider-specific properties of listed records, except those that a record source
+/// has set (`given`).
 pub(super) fn not_given(
     listed: &[ListedRecord],
     given: Option<&ProviderSpecific>,
@@ -91,7 +92,8 @@ fn has_all(record: &ListedRecord, wanted: &ProviderSpecific) -> bool {
     wanted.all(|(name, value)| get(&record.provider_specific, name) == Some(value))
 }
 
-/// Looks a property up, with or without the prefix that an annotation gives it.
+/// Looks up a provider-specific property by name, with or without the `webhook/` prefix that
+/// annotations give it.
 fn get<'p>(properties: &'p ProviderSpecific, name: &str) -> Option<&'p String> {
     let bare = name.strip_prefix("webhook/").unwrap_or(name);
     let prefixed = || properties.get(&format!("webhook/{bare}"));

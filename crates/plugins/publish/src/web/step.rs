@@ -17,7 +17,7 @@ use crate::plan::{NameChange, OwnershipMode, PlanSettings, RecordSet};
 #[derive(Clone, Debug)]
 pub(super) struct WriteStep {
     pub(super) key: RrsetKey,
-    /// The RRset's records as they were listed.
+    /// The RRset's records before the write, as the provider listed them.
     pub(super) before: Vec<ListedRecord>,
     /// The new values: names without their final dot, TXT data in quotes. An empty list deletes the
     /// RRset.
@@ -25,18 +25,20 @@ pub(super) struct WriteStep {
     pub(super) ttl: u32,
     /// Whether Cloudflare should proxy the RRset.
     pub(super) is_proxied: bool,
-    /// The provider-specific properties that a source sets.
+    /// The provider-specific properties that a record source sets on the RRset, if any.
     pub(super) provider_specific: Option<Arc<ProviderSpecific>>,
-    /// The listed properties to preserve, unless a source overrides them.
+    /// The provider-specific properties that the RRset already has, which are preserved unless a
+    /// record source overrides them.
     pub(super) kept_properties: ProviderSpecific,
-    /// The owned name, if this step writes an ownership record.
+    /// The name whose ownership this step records, or `None` if the step does not write an
+    /// ownership record.
     pub(super) owned_name: Option<Name>,
 }
 
 /// The extent to which a `WriteStep` has taken effect, judging by a later listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepProgress {
-    /// The RRset has the values that were listed.
+    /// The RRset still has the values that it had before the write.
     Untouched,
     /// Some old values are gone, but not all new ones are there.
     Partial,
@@ -47,8 +49,9 @@ pub(super) enum StepProgress {
 }
 
 impl WriteStep {
-    /// Returns the steps of a change. An ownership record is written before its RRset and deleted
-    /// after it, so that no RRset of ours is ever without one.
+    /// Returns the RRset writes and deletions that carry out a name's change. An ownership record
+    /// is written before its RRset and deleted after it, so that no RRset of ours is ever without
+    /// one.
     pub(super) fn for_change(
         change: &NameChange,
         records: &ListedRecords,
@@ -116,7 +119,7 @@ impl WriteStep {
         }
     }
 
-    /// Turns the step into one that writes `set`.
+    /// Returns this step changed to write the values of the RRset `set`.
     pub(super) fn with_values(self, set: &RecordSet) -> Self {
         let values = set
             .texts()
@@ -131,7 +134,7 @@ impl WriteStep {
         }
     }
 
-    /// Determines the step's progress from a listing.
+    /// Determines how far this write has taken effect, judging by the zone's current `records`.
     pub(super) fn progress(&self, records: &ListedRecords) -> StepProgress {
         let found = records.get(&self.key).map_or(&[][..], Vec::as_slice);
         let texts = |records: &[ListedRecord]| -> BTreeSet<String> {
@@ -168,9 +171,9 @@ impl WriteStep {
         }
     }
 
-    /// Determines the step's progress as one of `steps`. Ownership records are sent first, so a new
-    /// RRset that exists without its ownership record belongs to another writer, whatever its
-    /// values.
+    /// Determines how far this write has taken effect, taking the other `steps` of the request into
+    /// account. Ownership records are sent first, so a new RRset that exists without its ownership
+    /// record belongs to another writer, whatever its values.
     pub(super) fn progress_among(
         &self,
         steps: &[Self],
@@ -207,7 +210,8 @@ impl WriteStep {
             .find(|it| it.owned_name.is_some() && it.key.0 == ownership_name)
     }
 
-    /// Returns this step with its starting state taken from a later listing.
+    /// Returns a copy of this write whose `before` records are taken from a newer listing of the
+    /// zone.
     pub(super) fn rebased(&self, records: &ListedRecords) -> Self {
         Self {
             before: records.get(&self.key).cloned().unwrap_or_default(),
@@ -215,7 +219,7 @@ impl WriteStep {
         }
     }
 
-    /// Returns the step that restores the listed records.
+    /// Returns the write that undoes this one by restoring the RRset's previous records.
     pub(super) fn undone(&self) -> Self {
         Self {
             values: self
@@ -260,7 +264,7 @@ pub(super) fn rollback(
     steps.iter().rev().filter(is_begun).map(undo).collect()
 }
 
-/// Returns whether steps both remove or overwrite something and write something.
+/// Returns whether `steps` both delete or overwrite existing records and write new ones.
 pub(super) fn replaces(steps: &[WriteStep]) -> bool {
     steps.iter().any(|it| !it.before.is_empty()) && steps.iter().any(|it| !it.values.is_empty())
 }

@@ -22,19 +22,20 @@ use crate::provider::ChangeOutcome;
 
 /// The client state for one external-dns webhook.
 pub struct WebhookApi {
-    /// The zones into which the webhook's list is divided.
+    /// The zones into which the webhook's single list of records is divided.
     zones: Vec<Name>,
-    /// The webhook's domain filter, and the time at which it was fetched.
+    /// The webhook's domain filter and the time at which it was fetched, or `None` before the first
+    /// fetch.
     filter: Option<(NameScope, Instant)>,
-    /// The endpoints of the last plan, as the webhook adjusted them.
+    /// The RRsets of the last planned changes, as the webhook normalized them.
     adjusted: BTreeMap<RrsetKey, ListedRecord>,
 }
 
-/// Maximum number of endpoints per request.
+/// Maximum number of external-dns endpoints (RRsets) per webhook request.
 pub(super) const MAX_OPERATIONS: usize = 500;
 
-/// Maximum number of times per cycle that a list is bisected because the webhook refuses to adjust
-/// it.
+/// Maximum number of times per synchronization cycle that a list of RRsets is split in half because
+/// the webhook refuses to normalize it.
 const MAX_BISECTIONS: usize = 20;
 
 const MEDIA_TYPE: &str = "application/external.dns.webhook+json;version=1";
@@ -164,8 +165,8 @@ impl WebhookApi {
         Ok(())
     }
 
-    /// Sends steps to the webhook, which may apply only some of them. If `is_planned` is set, the
-    /// endpoints are sent as the webhook adjusted them.
+    /// Sends RRset writes and deletions to the webhook, which may apply only some of them. If
+    /// `is_planned` is set, the RRsets are sent as the webhook normalized them during planning.
     pub(super) async fn write(
         &self,
         client: &mut ApiClient,
@@ -225,7 +226,7 @@ fn drop_noop_changes(plan: &mut ZonePlan) {
     });
 }
 
-/// Builds the endpoint that a step writes.
+/// Builds the external-dns endpoint (an RRset in JSON) that `step` writes.
 fn endpoint(step: &WriteStep) -> Value {
     let mut endpoint = json!({
         "dnsName": bare(&step.key.0),
@@ -242,7 +243,7 @@ fn endpoint(step: &WriteStep) -> Value {
     endpoint
 }
 
-/// Parses the endpoints in a response.
+/// Parses the external-dns endpoints (RRsets in JSON) in a webhook's response.
 fn parse_endpoints(answer: &ApiResponse) -> Result<Vec<(RrsetKey, ListedRecord)>, PublishError> {
     let read = |item: &Value| {
         let key = (

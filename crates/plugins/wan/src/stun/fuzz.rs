@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use super::{BindingRequest, HEADER_LEN};
 
-/// The request that the seeds answer.
+/// The STUN request to which the responses in the fuzzer's seed corpus belong.
 const REQUEST: BindingRequest = BindingRequest(*b"\0\x01\0\0\x21\x12\xa4\x42transaction1");
 
-/// Treats the input as a response, and as the contents of one. Returns whether the response
-/// has an address.
+/// Fuzzes the STUN parser, treating the input both as a whole response and as the contents of one.
+/// Returns whether the response has an address.
 pub fn check(input: &[u8]) -> bool {
     check_round_trip(input);
     let Some(result) = read(input) else {

@@ -22,7 +22,8 @@ const PRIVATE_DOMAINS: [&str; 13] = [
 ];
 
 impl QueryFacts {
-    /// Explains a forwarded answer that leads to a local name.
+    /// Diagnoses a forwarded answer whose CNAME chain contains a name for which this server has
+    /// different records. Returns `None` if there is no such name.
     pub(super) fn public_alias(&self) -> Option<Diagnosis> {
         let BypassedLocalName {
             name: target,

@@ -67,7 +67,8 @@ impl QueryFacts {
         Some(Diagnosis::new("zone", self.zone_title(zone), text).with_file_error(zone))
     }
 
-    /// Explains a denial that is caused by another name of the zone.
+    /// Explains a negative answer that is caused by the existence of another name in the zone (RFC
+    /// 4592 §2.2).
     fn blocked_by(&self, zone: &ZoneFacts, deeper: &DeeperName) -> Diagnosis {
         let (name, other, subject) = (&self.name, &deeper.name, capitalize(&zone.phrase()));
         let (title, effect) = (self.answer_title(), self.effect());

@@ -34,13 +34,14 @@ use crate::text::{display_name, elapsed_since};
 pub(crate) struct CollectedFacts {
     /// The input of the diagnosis.
     pub(crate) facts: QueryFacts,
-    /// The table's rows for the name, or for the wildcard that matches it.
+    /// The record table's rows for the queried name, or for the wildcard that matches it.
     pub(crate) rows: Vec<AttributedRow>,
-    /// The size of each layer.
+    /// The size of each layer of the record table.
     pub(crate) stats: TableStats,
     /// The active configuration.
     pub(crate) layout: Arc<ConfigLayout>,
-    /// The reason to report if no publisher is requested to publish the name.
+    /// The state to report as the reason if no `publish` directive is asked to write the name to an
+    /// external server.
     pub(crate) unpublished_reason: PublishState,
     /// Whether a Docker engine or file source failed to reply in time.
     is_incomplete: bool,
@@ -205,8 +206,8 @@ impl FactCollector<'_> {
         }
     }
 
-    /// Returns the directives, other than the deciding one, that also lack `fallthrough` for the
-    /// name.
+    /// Returns the directives that would also end the query for lack of `fallthrough`, besides the
+    /// one that did.
     fn further_deciders(&self) -> Vec<&'static str> {
         let covers = |zones: &[Name]| {
             zones
@@ -229,8 +230,8 @@ impl FactCollector<'_> {
         plugins
     }
 
-    /// Adjusts the facts when a zone answers. The zone has merged the rows of all layers, so only
-    /// its answer shows which rows are served.
+    /// Adjusts `facts` for a query that a zone answers. The zone has merged the records of all
+    /// sources, so only its answer shows which of them are served.
     fn adjust_for_zone(&self, zone: ZoneFacts, facts: &mut QueryFacts) {
         let answers = self.trace.answers();
         let rows = self.rows.iter().filter(|entry| {
@@ -329,7 +330,8 @@ impl FactCollector<'_> {
         }
     }
 
-    /// Returns the served rows of the answering layer.
+    /// Iterates over the served records for the queried name in the record table layer that
+    /// answered.
     fn served(&self) -> impl Iterator<Item = &AttributedRow> {
         let decider = self.trace.local.decider;
         let rows = self.rows.iter();
@@ -343,7 +345,7 @@ impl FactCollector<'_> {
         rtype == "CNAME" || qtype == Rtype::ANY || rtype == qtype.to_string()
     }
 
-    /// Returns the distinct owners of the records in the answer.
+    /// Returns the distinct sources, such as containers or files, of the records in the answer.
     fn owners(&self) -> Vec<RecordOwner> {
         let mut owners: Vec<RecordOwner> = Vec::new();
         for entry in self.served().filter(|entry| self.matches_qtype(&entry.row)) {
@@ -354,8 +356,8 @@ impl FactCollector<'_> {
         owners
     }
 
-    /// Returns the owner of a differing record that the answer shadows, and the directive that
-    /// takes precedence.
+    /// Returns the source of a different record for the name that the answer overrides, and the
+    /// directive that takes precedence over it.
     fn shadowed(&self) -> Option<(RecordOwner, String)> {
         let answered: Vec<_> = self.served().map(|entry| &entry.row.rdata).collect();
         let decider = self.trace.local.decider?;
@@ -381,8 +383,8 @@ impl FactCollector<'_> {
         is_other.then(|| display_name(&first.name))
     }
 
-    /// Returns the containers, file lines and rows that nearly provide the name, each with the
-    /// reason why it does not.
+    /// Returns the containers, file lines and table records that mention the queried name but do
+    /// not answer for it, each with the reason.
     fn near_misses(&self) -> Vec<NearMiss> {
         let mut near_misses = Vec::new();
         for (layer, container_match) in &self.source_matches.containers {
@@ -419,8 +421,8 @@ impl FactCollector<'_> {
         near_misses
     }
 
-    /// Returns the near-miss reason for a layer that belongs to another server block, or `None` if
-    /// the split is deliberate.
+    /// Returns the reason to report for a source whose record table layer belongs to another server
+    /// block, or `None` if that separation is deliberate.
     fn other_block(&self, layer: LayerId) -> Option<NearMissReason> {
         let other = self
             .layout
@@ -442,7 +444,8 @@ impl FactCollector<'_> {
         (!is_exempt).then_some(NearMissReason::OtherBlock(config_ref))
     }
 
-    /// Returns the owner description of a matching container or service.
+    /// Describes a container or service that matches the queried name as a record source for the
+    /// API.
     fn owner_of(&self, container_match: &ContainerMatch) -> RecordOwner {
         let (id, name) = (
             Arc::clone(&container_match.id),
@@ -454,7 +457,8 @@ impl FactCollector<'_> {
         )
     }
 
-    /// Returns the reason to report if no publisher is requested to publish the name.
+    /// Returns the state to report as the reason if no `publish` directive is asked to write the
+    /// name to an external server.
     fn unpublished_reason(&self) -> PublishState {
         let mislabeled = self
             .source_matches
@@ -472,8 +476,8 @@ impl FactCollector<'_> {
         }
     }
 
-    /// Returns the reason why a matching container in `layer` does not provide the name, or `None`
-    /// if there is nothing to report.
+    /// Returns the reason why a matching container does not provide the queried name, or `None` if
+    /// there is nothing to report. `layer` is the record table layer of its source.
     fn near_miss_reason(
         &self,
         layer: LayerId,
@@ -526,7 +530,8 @@ impl FactCollector<'_> {
         })
     }
 
-    /// Adds the previous owner of the name and similar existing names to the facts.
+    /// Adds to `facts` the source that provided the queried name until recently, and existing names
+    /// that are similar to it.
     async fn add_history_and_similar_names(&self, listing: RowListing, facts: &mut QueryFacts) {
         let name = self.trace.effective_name.clone();
         facts.former_owner = self

@@ -59,8 +59,8 @@ pub(super) fn replaces_docker(layout: &ConfigLayout) -> bool {
     !layout.has_docker() && handles(layout).next().is_some()
 }
 
-/// Records which owners of the answer have lost their addresses, so that the answer is only held
-/// temporarily.
+/// Adds to `facts` the Kubernetes objects in the answer that have lost their addresses, which are
+/// served only for a limited time.
 fn add_held(handle: &KubernetesHandle, facts: &mut QueryFacts) {
     let mut values = facts.aliases.clone();
     if let ClientResult::Response {

@@ -21,15 +21,18 @@ use crate::api::RecordOwner;
 /// The containers, hosts file lines and Traefik routers that mention a name.
 #[derive(Default)]
 pub(crate) struct SourceMatches {
-    /// The containers that have or nearly have the name, each with the layer of its source.
+    /// The containers that provide or mention the queried name, each with the record table layer of
+    /// its source.
     pub(crate) containers: Vec<(LayerId, ContainerMatch)>,
-    /// The hosts file lines that have or nearly have the name, each with the layer of its source.
+    /// The hosts file lines that provide or mention the queried name, each with the record table
+    /// layer of its source.
     pub(crate) lines: Vec<(LayerId, HostsLineMatch)>,
     /// Whether a source failed to reply within `REPLY_TIMEOUT`.
     pub(crate) is_incomplete: bool,
     /// The Traefik routers that match the name, each with the path of its file.
     routers: Vec<(Arc<str>, String)>,
-    /// The source of each layer, used to map a matching file to its directive.
+    /// The inspection handle of the source of each record table layer, used to map a matching file
+    /// to its directive.
     inspectors: Vec<(LayerId, SourceInspector)>,
 }
 
@@ -47,8 +50,8 @@ enum SourceReply {
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl SourceMatches {
-    /// Searches all sources concurrently. Only those Traefik files are read that provide a row for
-    /// the name.
+    /// Searches all sources concurrently for mentions of `name`. A Traefik file is read only if it
+    /// provides one of the records in `rows`.
     pub(crate) async fn search(name: &Name, layout: &ConfigLayout, rows: &[AttributedRow]) -> Self {
         let mut searches = JoinSet::new();
         for source in &layout.sources {
@@ -156,7 +159,8 @@ impl SourceMatches {
         }
     }
 
-    /// Returns hints about names that the block's engines may have but are not configured to read.
+    /// Returns hints about places in which the server block's Docker engines may define names, but
+    /// which it is not configured to read.
     pub(crate) fn unread_hints(&self, block: Option<&ActiveBlock>) -> Vec<String> {
         let hint = |(layer, container_match): &(LayerId, ContainerMatch)| {
             let text = match container_match.reason {
@@ -175,7 +179,8 @@ impl SourceMatches {
         self.containers.iter().filter_map(hint).collect()
     }
 
-    /// Returns the owner description of a hosts line in `layer`.
+    /// Describes a hosts file line as a record source for the API. `layer` is the record table
+    /// layer of its `hosts` directive.
     pub(crate) fn line_owner(
         &self,
         layer: LayerId,

@@ -10,7 +10,7 @@ use crate::api::RecordOwner;
 use crate::records::hidden::RowsOfName;
 use crate::records::owner::owner;
 
-/// A row of the record table, with its owner and the reason why it is not served.
+/// One record from the record table, with its source and, if it is not served, the reason.
 #[derive(Clone, Debug)]
 pub(crate) struct AttributedRow {
     /// The domain name of the row, which may be a wildcard.
@@ -18,7 +18,7 @@ pub(crate) struct AttributedRow {
     pub(crate) row: RowExplanation,
     /// The container, file or other source that provides the row.
     pub(crate) owner: RecordOwner,
-    /// The reason why the block does not answer with the row, or `None` if it does.
+    /// The reason why the server block does not answer with this record, or `None` if it does.
     pub(crate) reason: Option<&'static str>,
 }
 

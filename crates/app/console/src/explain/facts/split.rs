@@ -13,7 +13,8 @@ use crate::active::block::ActiveBlock;
 use crate::active::inspector::SourceInspector;
 use crate::text::display_name;
 
-/// Returns what keeps other types of a local name from being forwarded, if anything does.
+/// Returns details of the directive that keeps queries for other types of a local name, such as MX,
+/// from being forwarded, or `None` if none does.
 pub(crate) fn hidden_types(
     layout: &ConfigLayout,
     block: &ActiveBlock,

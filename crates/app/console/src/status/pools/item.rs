@@ -10,13 +10,13 @@ use crate::text::join_abridged;
 pub struct PoolItem {
     /// The pool's first name, or `container NAME`.
     pub name: String,
-    /// Whether this is a container. A container lists only the targets that are down, and no
-    /// addresses.
+    /// Whether this entry describes a container rather than a pool. A container lists only the
+    /// targets that are down, and no addresses.
     #[serde(default)]
     pub container: bool,
     /// The addresses that the pool currently answers with.
     pub addresses: Vec<String>,
-    /// Whether no target is up.
+    /// Whether none of the pool's targets passes its health checks.
     pub all_down: bool,
     /// The targets whose addresses are known.
     pub targets: Vec<PoolTargetItem>,
@@ -41,9 +41,9 @@ pub struct PoolHostItem {
 pub struct PoolTargetItem {
     /// The target's address.
     pub address: String,
-    /// The target's tier, starting at 1.
+    /// The target's failover tier within the pool, starting at 1 for the preferred tier.
     pub tier: usize,
-    /// `unknown`, `up`, `down` or `off`.
+    /// The target's health: `unknown`, `up`, `down` or `off` (disabled).
     pub state: String,
     /// The number of cluster members that see the target as up.
     pub votes_up: usize,

@@ -13,7 +13,7 @@ const MAX_PER_CODE: usize = 10;
 pub struct ProblemItem {
     /// The stable identifier of the problem's kind.
     pub code: String,
-    /// `critical`, `warning`, `notice` or `info`.
+    /// The problem's severity: `critical`, `warning`, `notice` or `info`.
     pub severity: String,
     /// The affected file, upstream, container or zone. Empty if it is the whole server.
     #[serde(default)]
@@ -40,7 +40,7 @@ impl ProblemItem {
         problems
     }
 
-    /// Returns whether something that is configured does not work.
+    /// Returns whether this problem means that a configured feature does not work.
     pub(crate) fn is_malfunction(&self) -> bool {
         self.severity != Severity::Info.as_str()
     }
@@ -49,7 +49,7 @@ impl ProblemItem {
         self.is_malfunction() && self.severity != Severity::Notice.as_str()
     }
 
-    /// Returns the title, after the severity if the problem is a minor one.
+    /// Returns the problem's title, prefixed with its severity if the problem is a minor one.
     pub(crate) fn heading(&self) -> String {
         match (self.can_be_headline(), self.is_malfunction()) {
             (true, _) => self.title.clone(),

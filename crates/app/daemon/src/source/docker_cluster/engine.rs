@@ -10,8 +10,8 @@ use tokio::sync::watch;
 use super::super::context::SourceContext;
 use super::super::directive::LoadProgress;
 
-/// Watches an engine for the lifetime of the source. If host addresses are detected, also checks
-/// whether they belong to a container.
+/// Watches a Docker engine for the lifetime of the source. If the host's addresses are
+/// auto-detected, also checks whether they are really those of a container.
 pub(super) fn start(
     config: docker::DockerConfig,
     families: &docker::DockerMetrics,
@@ -55,8 +55,9 @@ pub(super) fn start(
     (load, handle)
 }
 
-/// Signals `finished` when the first sync is served or has failed, and `complete` when a sync has
-/// succeeded. Then keeps both channels open as long as the source runs.
+/// Signals `finished` when the first listing of the Docker engine's containers is served or has
+/// failed, and `complete` when a listing has succeeded. Then keeps both channels open as long as
+/// the source runs.
 async fn note_first_sync(
     mut state: watch::Receiver<InitialSyncState>,
     finished: watch::Sender<bool>,

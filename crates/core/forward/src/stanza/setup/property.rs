@@ -16,7 +16,7 @@ use crate::config::{
     DohMethod, ForwardConfig, HealthCheckConfig, SelectionPolicy, UpstreamTlsConfig,
 };
 
-/// Parses one property. Relative paths are resolved against `root`.
+/// Parses one property of a `forward` directive. Relative paths are resolved against `root`.
 pub(super) fn read(
     words: &mut ArgumentCursor<'_>,
     root: &Path,

@@ -11,7 +11,7 @@ use portolan_corefile::position::SourcePosition;
 
 use crate::config::{EncryptedTransport, UpstreamConfig};
 
-/// Parses one `TO` argument.
+/// Parses one upstream, as given in a `TO` argument of `forward`.
 pub(super) fn parse(text: &str) -> Result<UpstreamConfig, String> {
     let (transport, rest) = match text.split_once("://") {
         None => (None, text),

@@ -45,7 +45,8 @@ pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// that timeout.
 const KEEPALIVE_MARGIN: Duration = Duration::from_millis(500);
 
-/// The interval at which an expiring connection is checked for its last response.
+/// The interval at which a connection that is due to close is checked for whether its last pending
+/// response has arrived.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The number of octets up to which queries are combined into one write.
@@ -80,7 +81,7 @@ struct ResponseWaiter {
     response: oneshot::Sender<ResponseResult>,
     /// The query's sequence number on this connection, starting at 1.
     number: u64,
-    /// The time since which the upstream has had the query.
+    /// The time since which the query has been waiting for the upstream.
     since: Instant,
 }
 

@@ -105,7 +105,7 @@ impl ConnectionPool {
             .then(|| ChosenConnection::opened(open(), &mut connections))
     }
 
-    /// Adds a connection that was opened for another purpose.
+    /// Adds a connection that was opened outside the pool, such as for a health probe.
     pub(crate) fn add(&self, connection: PipelinedConnection) {
         self.lock().push(connection);
     }
@@ -129,14 +129,15 @@ impl ConnectionPool {
         });
     }
 
-    /// Records that a query was lost with its connection.
+    /// Records that a connection was closed before a query on it was answered.
     pub(crate) fn lost(&self, connection: &PipelinedConnection) {
         if connection.closed_after_one_response() {
             self.is_serial.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Records that a connection carried several queries.
+    /// Records that a connection carried several queries, which shows that the upstream does not
+    /// close after one response.
     pub(crate) fn carried_several(&self) {
         self.is_serial.store(false, Ordering::Relaxed);
     }

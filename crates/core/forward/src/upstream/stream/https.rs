@@ -39,7 +39,8 @@ use crate::upstream::stream::large_responses::{LARGE_RESPONSES, ResponseMemoryBu
 use crate::upstream::stream::tcp::read;
 use crate::{DohMethod, Question};
 
-/// Maximum number of times that a declined query is retried on a new connection.
+/// Maximum number of times that a query is retried on a new connection because the upstream did not
+/// process its HTTP/2 stream.
 const MAX_DECLINED: u32 = 4;
 
 /// The HTTP/2 flow control windows: the octets accepted per response before memory is reserved for
@@ -110,7 +111,8 @@ struct DohResponse {
 /// A guard that counts a query as pending on a connection until it is dropped.
 struct PendingRequestGuard(Arc<Mutex<ConnectionUsage>>);
 
-/// Spawns connection tasks that are cancelled when the stanza ends. It is also hyper's executor.
+/// A spawner of connection tasks that are cancelled when their `forward` directive is dropped. It
+/// is also hyper's executor.
 #[derive(Clone, Debug)]
 struct TaskSpawner {
     tracker: TaskTracker,
@@ -344,7 +346,8 @@ impl HttpConnection {
         }
     }
 
-    /// Returns the step to report for a query that timed out on this connection.
+    /// Returns the step of the exchange, such as dialing or reading, to report for a query that
+    /// timed out on this connection.
     fn step(&self) -> ExchangeStep {
         match *self.phase.borrow() {
             HttpConnectionPhase::Dialing => ExchangeStep::Dial,
@@ -380,7 +383,7 @@ impl Drop for PendingRequestGuard {
 }
 
 impl TaskSpawner {
-    /// Runs a task until it is done or the stanza ends.
+    /// Spawns a task that runs until it is done or its `forward` directive is dropped.
     fn run(&self, work: impl Future<Output = ()> + Send + 'static) {
         let token = self.token.clone();
         self.tracker.spawn(async move {

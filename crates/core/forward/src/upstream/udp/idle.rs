@@ -29,7 +29,8 @@ use tokio::time::Instant;
 
 use crate::sockets::MIN_IDLE;
 
-/// The number of most recently used idle sockets that are never chosen.
+/// The number of most recently used idle sockets that are excluded when one is drawn at random for
+/// reuse.
 const RECENTLY_USED: usize = 448;
 
 /// Maximum number of queries per socket.
@@ -47,7 +48,8 @@ pub(crate) struct IdleSockets<S> {
     invalidated: Option<Instant>,
     /// Minimum number of idle sockets required before one is reused.
     min_idle: usize,
-    /// The number of most recently used sockets that are never chosen.
+    /// The number of most recently used sockets that are excluded when one is drawn at random for
+    /// reuse.
     recent: usize,
     /// The index of the next socket to choose, drawn in advance.
     next: usize,
@@ -101,8 +103,9 @@ impl<S: ReusableSocket> IdleSockets<S> {
         self.queue.get(self.next)
     }
 
-    /// Returns an answered socket to the queue. The result is a socket to close: this one if it
-    /// must not be reused or there is no room, or else an expired one.
+    /// Puts a socket back into the idle queue after its query was answered. Returns a socket to
+    /// close, if any: this one if it must not be reused or there is no room, or else an expired
+    /// one.
     pub(crate) fn put_back(&mut self, socket: S, now: Instant, has_room: bool) -> Option<S> {
         let is_kept = socket.uses() < MAX_USES
             && self.queue.len() < 2 * self.min_idle
@@ -115,7 +118,7 @@ impl<S: ReusableSocket> IdleSockets<S> {
         self.pop_invalid(now)
     }
 
-    /// Invalidates all sockets opened up to `now`.
+    /// Marks all sockets opened up to `now` as not reusable.
     pub(crate) fn invalidate(&mut self, now: Instant) {
         self.invalidated = Some(now);
     }

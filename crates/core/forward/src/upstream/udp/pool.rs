@@ -23,13 +23,13 @@ const INTEREST: Interest = Interest::READABLE.add(Interest::ERROR);
 /// ignore that.
 const RECEIVE_BUFFER_SIZE: usize = 4096;
 
-/// The query runtime's pool of UDP sockets to one upstream.
+/// The pool of UDP sockets to one upstream for queries that run as async tasks.
 #[derive(Debug)]
 pub(crate) struct UdpSocketPool {
     link: UpstreamEndpoints,
     sockets: SocketRegistry,
     idle: Mutex<IdleSockets<AsyncUpstreamSocket>>,
-    /// The number of times that all open sockets have been invalidated.
+    /// The number of times that all open sockets have been marked as not reusable.
     invalidations: AtomicU64,
 }
 
@@ -41,12 +41,12 @@ pub(crate) struct ConnectedSocket {
     pub(crate) opened: Instant,
     /// The number of queries sent on the socket.
     pub(crate) uses: u32,
-    /// Keeps the socket registered. Declared last so that it is dropped after the socket closes,
-    /// and boxed because it is rarely read.
+    /// Keeps the socket in the `SocketRegistry`. Declared last so that it is dropped after the
+    /// socket closes, and boxed because it is rarely read.
     pub(crate) registration: Box<SocketRegistration>,
 }
 
-/// A connected UDP socket that is registered with the query runtime's reactor.
+/// A UDP socket that is connected to an upstream and registered with the tokio reactor.
 #[derive(Debug)]
 pub(crate) struct AsyncUpstreamSocket {
     io: AsyncFd<UdpSocket>,
@@ -55,7 +55,8 @@ pub(crate) struct AsyncUpstreamSocket {
     opened: Instant,
     /// The number of queries sent on the socket.
     uses: u32,
-    /// Keeps the socket registered. Declared last so that it is dropped after the socket closes.
+    /// Keeps the socket in the `SocketRegistry`. Declared last so that it is dropped after the
+    /// socket closes.
     _registration: Box<SocketRegistration>,
 }
 
@@ -73,7 +74,7 @@ impl UdpSocketPool {
         self.link.peer
     }
 
-    /// Opens a socket for the query runtime.
+    /// Opens a socket to the upstream and registers it with the tokio runtime.
     pub(crate) fn open(&self) -> io::Result<AsyncUpstreamSocket> {
         AsyncUpstreamSocket::new(self.connect()?)
     }
@@ -115,14 +116,15 @@ impl UdpSocketPool {
         }
     }
 
-    /// Invalidates all sockets that are currently open, including those of inline forwarders.
+    /// Marks all currently open sockets to the upstream as not reusable, including those that UDP
+    /// worker threads own.
     pub(crate) fn invalidate(&self) {
         self.invalidations.fetch_add(1, Ordering::Relaxed);
         self.lock().invalidate(Instant::now());
     }
 
-    /// Returns the number of calls to [`Self::invalidate`], which inline forwarders watch for
-    /// changes.
+    /// Returns the number of calls to [`Self::invalidate`]. UDP worker threads watch it to learn
+    /// when to discard their own sockets.
     pub(crate) fn invalidations(&self) -> u64 {
         self.invalidations.load(Ordering::Relaxed)
     }

@@ -12,7 +12,7 @@ use portolan_proto::{Name, Opcode, Rtype};
 use portolan_tsig::key_file::{decode_secret, parse_key_name};
 use portolan_tsig::{TsigAlgorithm, TsigKey, key_file};
 
-/// The syntax of the directive.
+/// The syntax of the `tsig` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("tsig [ZONES...]")
     .arguments(&[ArgumentForm::words("zones")])
     .properties(&[
@@ -73,7 +73,7 @@ impl<T: PartialEq> TsigRequirement<T> {
     }
 }
 
-/// Describes the directive's effect on queries in one line.
+/// Returns a one-line description of the `tsig` directive's effect on queries.
 pub fn note(tsig: &Tsig) -> String {
     let what = match (&tsig.require, &tsig.require_opcode) {
         (TsigRequirement::Only(types), TsigRequirement::Only(opcodes))
@@ -155,7 +155,7 @@ fn read_secret(words: &mut ArgumentCursor<'_>) -> Result<Located<TsigKey>, Confi
     ))
 }
 
-/// Parses `all`, `none` or a list of values.
+/// Parses the query types or opcodes that must be signed: `all`, `none` or a list.
 fn read_required<T>(
     words: &mut ArgumentCursor<'_>,
     parse: impl Fn(&str) -> Result<T, String>,

@@ -10,7 +10,7 @@ use portolan_expression::Expression;
 
 use super::ViewConditions;
 
-/// The syntax of the directive.
+/// The syntax of the `view` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("view NAME")
     .arguments(&[ArgumentForm::word("name")])
     .properties(&[PropertyForm::words("expr CONDITION")]);
@@ -35,7 +35,7 @@ impl PartialEq for View {
 
 impl Eq for View {}
 
-/// Describes the directive's effect on queries in one line.
+/// Returns a one-line description of the `view` directive's effect on queries.
 pub fn note(view: &View) -> String {
     match &*view.conditions {
         [] => "selects this block for every query".to_owned(),
@@ -72,7 +72,7 @@ pub fn setup(scope: &mut DirectiveScope<'_>, written: &[&RawDirective]) -> Optio
     Some(Located::new(view, &directive.name.position))
 }
 
-/// Reads `NAME`.
+/// Parses the `NAME` argument of the `view` directive.
 fn read_name(words: &mut ArgumentCursor<'_>) -> Result<String, ConfigError> {
     let name = words.expect()?.text.clone();
     words.end()?;

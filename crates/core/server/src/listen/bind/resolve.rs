@@ -20,7 +20,8 @@ pub enum ResolveError {
     /// The kernel did not list the host's interfaces.
     #[error("cannot list the interfaces of this host")]
     Interfaces(#[source] nix::Error),
-    /// `except` removes every address of the directives, of which the first is at this location.
+    /// The `except` property removes every address that the `bind` directives name. Holds the
+    /// location of the first directive.
     #[error("{0}: no address is left to listen on")]
     NoAddressLeft(ConfigLocation),
 }

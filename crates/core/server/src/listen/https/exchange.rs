@@ -15,7 +15,7 @@ use crate::listen::connection::{ClientConnection, ListenerContext, padded};
 use crate::listen::connections::{BufferKind, BufferReservation};
 use crate::pipeline::handle::HandleResult;
 
-/// A response body that is charged to the connection as unsent until hyper drops it.
+/// An HTTP response body that counts toward its connection's unsent bytes until hyper drops it.
 struct UnsentBody {
     octets: Vec<u8>,
     _reservation: BufferReservation,
@@ -160,7 +160,7 @@ fn failure(connection: &ClientConnection, status: StatusCode) -> Response<Full<B
     response
 }
 
-/// Builds a response whose body is charged to the connection until it is sent.
+/// Builds an HTTP response whose body counts toward the connection's buffer limit until it is sent.
 fn tracked_response(connection: &ClientConnection, octets: Vec<u8>) -> Response<Full<Bytes>> {
     let _reservation = connection.reserve(BufferKind::Unsent, STREAM_OVERHEAD + octets.capacity());
     Response::new(Full::new(Bytes::from_owner(UnsentBody {

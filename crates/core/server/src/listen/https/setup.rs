@@ -7,7 +7,7 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 
-/// The syntax of the directive.
+/// The syntax of the `https` directive.
 pub const FORM: DirectiveForm =
     DirectiveForm::new("https").properties(&[PropertyForm::word("max_connections NUMBER")]);
 

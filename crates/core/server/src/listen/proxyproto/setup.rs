@@ -9,7 +9,7 @@ use portolan_corefile::values::networks;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_forward::AllowedClients;
 
-/// The syntax of the directive.
+/// The syntax of the `proxyproto` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("proxyproto").properties(&[
     PropertyForm::words("allow RANGE..."),
     PropertyForm::word("default use|ignore|reject|skip"),

@@ -7,7 +7,7 @@ use portolan_corefile::position::Located;
 use portolan_corefile::scope::DirectiveScope;
 use portolan_corefile::token::RawDirective;
 
-/// The syntax of the directive.
+/// The syntax of the `quic` directive.
 pub const FORM: DirectiveForm = DirectiveForm::new("quic").properties(&[
     PropertyForm::word("max_streams NUMBER"),
     PropertyForm::word("worker_pool_size NUMBER"),

@@ -21,7 +21,8 @@ use crate::proxyproto::TrustedProxies;
 pub(super) struct ProxyAwareSocket {
     inner: Arc<dyn AsyncUdpSocket>,
     listener: Arc<ListenerContext>,
-    /// The client addresses from PROXY headers by sender, in two generations: current and previous.
+    /// The client addresses from PROXY headers by sender, in two maps: the current one and the one
+    /// that it replaced when that was full.
     clients: Mutex<[BTreeMap<SocketAddr, SocketAddr>; 2]>,
 }
 
@@ -108,6 +109,6 @@ impl fmt::Debug for ProxyAwareSocket {
     }
 }
 
-/// The number of senders in one generation. An entry has to survive only from a datagram until its
-/// connection is accepted.
+/// The maximum number of senders in each of the two maps of PROXY client addresses. An entry has to
+/// survive only from a datagram until its connection is accepted.
 const MAX_SENDERS: usize = 4096;

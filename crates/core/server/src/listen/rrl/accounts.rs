@@ -5,19 +5,21 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The burst size: an idle account can spend the allowance of this much time at once.
+/// The burst size of the rate limit: an idle client may get this much time's worth of responses at
+/// once.
 const BURST: Duration = Duration::from_secs(1);
 
 /// The rate-limit accounts of one listener.
 ///
-/// Each is the time, in nanoseconds since `epoch`, at which its debt is paid off. Keys with the
-/// same hash share an account, so a flood of new keys cannot evict one that is in debt.
+/// Each account is stored as the time, in nanoseconds since `epoch`, until which its allowance is
+/// used up. Keys with the same hash share an account, so a flood of new keys cannot evict one that
+/// is over its limit.
 #[derive(Debug)]
 pub(super) struct RateAccounts {
     hasher: RandomState,
     epoch: Instant,
     size: usize,
-    /// Allocated when the first remote client is seen.
+    /// The hash table of rate-limit accounts, allocated when the first remote client is seen.
     table: OnceLock<Box<[AtomicU64]>>,
 }
 

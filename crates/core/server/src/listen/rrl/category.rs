@@ -49,11 +49,11 @@ impl ResponseCategory {
         }
     }
 
-    /// Returns the accounts that a response is charged to.
+    /// Returns the keys of the rate-limit accounts that a response is charged to.
     ///
-    /// Random names must not each get an allowance. So denials and referrals are charged by zone,
-    /// and an answer by its data as well as by its question: all names below a wildcard have the
-    /// same data, whichever directive or upstream the wildcard comes from.
+    /// Random names must not each get an allowance. So negative responses and referrals are charged
+    /// by zone, and an answer by its data as well as by its question: all names below a wildcard
+    /// have the same data, whichever directive or upstream the wildcard comes from.
     pub(super) fn keys<'a>(
         self,
         response: Option<&Message>,
@@ -73,7 +73,8 @@ impl ResponseCategory {
     }
 }
 
-/// Digests the answer section without regard to order, owners or what is signed on demand.
+/// Hashes the answer section, ignoring record order, owner names, and the data of RRSIG, NSEC and
+/// CNAME records, which can depend on the query name.
 fn digest(response: &Message) -> u64 {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
     let answers = response

@@ -34,8 +34,8 @@ impl CookieSecret {
         Self(SipHasher24::new_with_key(&key))
     }
 
-    /// Verifies the option of a query and makes a fresh cookie. Returns `None` if the option has
-    /// an invalid length (RFC 7873 §4).
+    /// Verifies the COOKIE option of a query and creates a fresh cookie for the response. Returns
+    /// `None` if the option has an invalid length (RFC 7873 §4).
     pub(super) fn respond(
         &self,
         option: &[u8],

@@ -13,7 +13,7 @@ use portolan_corefile::token::RawDirective;
 use portolan_corefile::words::ArgumentCursor;
 use portolan_proto::Name;
 
-/// The syntax of the directive, which is that of CoreDNS's external plugin.
+/// The syntax of the `rrl` directive, which is that of CoreDNS's external plugin.
 pub const FORM: DirectiveForm = DirectiveForm::new("rrl [ZONES...]")
     .shaped(TomlShape::Tables)
     .arguments(&[ArgumentForm::words("zones")])
@@ -44,29 +44,31 @@ pub type Rate = Option<Duration>;
 pub struct RateLimits {
     /// The zones that the directive applies to.
     pub zones: Vec<Name>,
-    /// The rate of positive responses, and the default for the next four.
+    /// The rate limit for positive responses, and the default for `nodata`, `nxdomains`,
+    /// `referrals` and `errors`.
     pub responses: Rate,
-    /// The rate of NODATA responses.
+    /// The rate limit for NODATA responses, or `None` to use `responses`.
     pub nodata: Option<Rate>,
-    /// The rate of NXDOMAIN responses.
+    /// The rate limit for NXDOMAIN responses, or `None` to use `responses`.
     pub nxdomains: Option<Rate>,
-    /// The rate of referrals.
+    /// The rate limit for referrals, or `None` to use `responses`.
     pub referrals: Option<Rate>,
-    /// The rate of all other responses.
+    /// The rate limit for error responses and any others without a limit of their own, or `None` to
+    /// use `responses`.
     pub errors: Option<Rate>,
     /// The rate of queries, whatever their response.
     pub requests: Rate,
     /// One in this many limited responses is sent truncated. Zero drops them all.
     pub slip_ratio: u32,
-    /// The longest time for which an excess counts against a client.
+    /// The longest time for which responses over the rate limit count against a client.
     pub window: Duration,
     /// The length of the prefix that identifies an IPv4 client.
     pub ipv4_prefix: u8,
     /// The length of the prefix that identifies an IPv6 client.
     pub ipv6_prefix: u8,
-    /// The number of accounts.
+    /// The number of accounts in the rate limiter's hash table.
     pub table_size: usize,
-    /// Whether an excess is only counted.
+    /// Whether traffic over the rate limit is only counted, instead of being dropped or truncated.
     pub report_only: bool,
 }
 

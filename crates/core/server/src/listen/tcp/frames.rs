@@ -8,8 +8,8 @@ use tokio::time::timeout;
 
 use crate::listen::connections::BufferReservation;
 
-/// The buffer size that fits most messages, in octets. A buffer of this size is not charged to the
-/// connection.
+/// The buffer size that fits most messages, in octets. A buffer of this size does not count toward
+/// the connection's memory limit.
 const SMALL_BUFFER_SIZE: usize = 512;
 
 /// The maximum amount by which the buffer grows ahead of the received data, in octets. A message's
@@ -21,7 +21,7 @@ pub(super) struct FrameReader<S> {
     stream: S,
     /// The octets that were read but not yet returned as a message.
     buffer: Vec<u8>,
-    /// Charges the buffer to the connection, unless it is small.
+    /// Counts the buffer toward the connection's memory limit, unless the buffer is small.
     reservation: BufferReservation,
 }
 

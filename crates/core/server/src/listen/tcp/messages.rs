@@ -32,11 +32,12 @@ struct ResponseSender {
 struct QueuedResponse {
     /// The message with its length prefix.
     framed: Vec<u8>,
-    /// The pipelining permit, held until the response is written.
+    /// The semaphore permit that counts the query toward the connection's pipelining limit, held
+    /// until the response is written.
     permit: OwnedSemaphorePermit,
     /// The channel that returns the permit after writing, if another message follows.
     permit_tx: Option<oneshot::Sender<OwnedSemaphorePermit>>,
-    /// Charges the message to the connection until it is written.
+    /// Counts the message toward the connection's unsent bytes until it is written.
     _reservation: BufferReservation,
 }
 

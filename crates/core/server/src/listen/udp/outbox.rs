@@ -21,7 +21,8 @@ pub(super) struct SendBatch<P> {
     octets: Vec<u8>,
     /// The position and destination of each queued response.
     responses: Vec<OutgoingDatagram<P>>,
-    /// The messages for the next `sendmmsg` call, each a response or a run of responses.
+    /// The messages for the next `sendmmsg` call, each one response or a run of responses that the
+    /// kernel segments (UDP GSO).
     messages: Vec<OutgoingDatagram<P>>,
     sender: BatchSender<P>,
     /// The maximum number of responses in one segmented message; 1 if segmentation is disabled.
@@ -30,7 +31,8 @@ pub(super) struct SendBatch<P> {
     lost: u64,
 }
 
-/// The position in the send buffer and the destination of one response, or of a run of responses.
+/// The position in the send buffer and the destination of one response, or of a run of responses
+/// that the kernel segments (UDP GSO).
 #[derive(Clone, Debug)]
 struct OutgoingDatagram<P> {
     /// The position in the send buffer.
@@ -39,7 +41,8 @@ struct OutgoingDatagram<P> {
     peer: P,
     /// The source address; `None` if the socket is bound to a single address.
     local: Option<LocalAddress>,
-    /// The length of each response of a run except the last; 0 for a single response.
+    /// The UDP GSO segment size, which is the length of each response in the message except the
+    /// last; 0 for a single response.
     segment: u16,
 }
 
@@ -141,7 +144,8 @@ impl<P: PeerAddr> SendBatch<P> {
         self.messages.clear();
     }
 
-    /// Sends the responses of a run one by one, after the run failed with `error`.
+    /// Sends the responses in `run` one by one, after sending them as one segmented message (UDP
+    /// GSO) failed with `error`.
     fn send_separately(&mut self, socket: &UdpSocket, run: &OutgoingDatagram<P>, error: Errno) {
         let control = SendControl {
             local: run.local,
@@ -210,7 +214,7 @@ fn run_length<P: PeerAddr>(responses: &[OutgoingDatagram<P>], max: usize) -> usi
     count
 }
 
-/// Merges a run of responses into one message.
+/// Merges consecutive responses to one client into one message that the kernel segments (UDP GSO).
 fn merge_run<P: PeerAddr>(
     first: &OutgoingDatagram<P>,
     run: &[OutgoingDatagram<P>],

@@ -19,10 +19,11 @@ use crate::pipeline::received::ReceivedMessage;
 
 /// A UDP query from a client outside the local networks, to which rate limits apply.
 pub(super) struct RemoteQuery<'a, 'm, 's, P> {
-    /// The datagram, whose sender gets the response. Behind a proxy that is not the client.
+    /// The received datagram. The response goes to its sender, which may be a proxy rather than the
+    /// client.
     pub(super) datagram: &'a QueryDatagram<P>,
     pub(super) received: ReceivedMessage<'a>,
-    /// The query as the fast path has read it, if it may take that path.
+    /// The query as parsed for the fast path, or `None` if it cannot take that path.
     pub(super) read: Option<ParsedQuery<'a, 'm, 's>>,
 }
 

@@ -8,8 +8,8 @@ use crate::pipeline::outcome::QueryOutcome;
 use crate::pipeline::received::{ReceivedMessage, response_params};
 use crate::pipeline::writer;
 
-/// Answers a NOTIFY message. Returns `None` if the message is not a valid NOTIFY or its block
-/// accepts none.
+/// Answers a NOTIFY message. Returns `None` if the message is not a valid NOTIFY or its server
+/// block does not accept NOTIFY messages.
 pub(super) fn answer(
     routing: &ListenerRouting,
     received: &ReceivedMessage<'_>,

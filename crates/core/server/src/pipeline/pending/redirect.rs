@@ -14,12 +14,12 @@ use crate::pipeline::{QueryContext, aliases};
 use crate::{Chase, ResponseRewriter, pipeline};
 
 impl PendingQuery {
-    /// Returns whether any rule may rewrite a CNAME target in the answer.
+    /// Returns whether any rewrite rule may change a CNAME target in the upstream's answer.
     pub(super) fn may_redirect(&self) -> bool {
         aliases::may_redirect(self.reverts())
     }
 
-    /// Returns whether a rule rewrites a CNAME target in `answer`.
+    /// Returns whether a rewrite rule changes a CNAME target in `answer`.
     pub(crate) fn redirects(&self, answer: &ForwardAnswer) -> bool {
         aliases::redirected(self.reverts(), &answer.message).is_some()
     }
@@ -103,8 +103,8 @@ impl PendingQuery {
         }
     }
 
-    /// Returns the rewriters that convert the response for the query that this one directly
-    /// replaces.
+    /// Returns the rewriters that convert this query's response into one for the query that it was
+    /// directly derived from.
     fn reverts(&self) -> &[Arc<dyn ResponseRewriter>] {
         self.originals.first().map_or(&[], |sent| &sent.reverts)
     }

@@ -67,7 +67,7 @@ impl PendingQuery {
         Box::pin(async move { self.finish(shared, None, out).await })
     }
 
-    /// Queries the upstreams, or continues an exchange that the inline forwarder started, and
+    /// Queries the upstreams, or continues an exchange that the UDP worker already started, and
     /// writes the response. Thousands of these futures may wait at once, so they hold nothing that
     /// can be recomputed.
     async fn resolve_and_respond(
@@ -187,8 +187,8 @@ impl PendingQuery {
         }
     }
 
-    /// Returns whether the CNAMEs are the whole response: the upstreams gave no answer for their
-    /// target, and the client did not request recursion.
+    /// Returns whether the response consists only of the local CNAMEs, because the upstreams gave
+    /// no answer for their target and the client did not request recursion.
     fn leaves_target_to_client(
         &self,
         query: &Query<'_>,
@@ -201,7 +201,8 @@ impl PendingQuery {
             && !result.as_ref().is_ok_and(is_answer)
     }
 
-    /// Shortens the TTLs of an upstream's response if its name may soon be local.
+    /// Shortens the TTLs of an upstream's response if a local source, such as a container, may soon
+    /// provide the queried name.
     fn limit_ttls(&self, shared: &ServerState, query: &Query<'_>, response: &mut Message) {
         let layers = self.block.local();
         if layers.is_empty() || self.delayed.is_some() {
@@ -225,7 +226,8 @@ impl PendingQuery {
         }
     }
 
-    /// Writes a SERVFAIL response for a query that may not wait, or not wait any longer.
+    /// Writes a SERVFAIL response for a query that is not allowed to start or continue waiting for
+    /// upstreams.
     pub(crate) fn reject(&self, reason: &str, out: &mut Vec<u8>) {
         let Ok(query) = Query::read(&self.message) else {
             return;

@@ -24,7 +24,7 @@ use crate::pipeline::{QueryContext, QueryProgress};
 use crate::{Chase, ChaseKind, ResponseRewriter as _, pipeline};
 
 impl StageRunner<'_> {
-    /// Applies any rule for CNAME targets to a partial response, then resolves its target.
+    /// Applies any rewrite rule for CNAME targets to a partial response, then resolves its target.
     pub(super) fn redirect_and_chase(
         &self,
         plugin: &'static str,
@@ -55,7 +55,7 @@ impl StageRunner<'_> {
         self.chase_target(outcome.plugin, chase, out)
     }
 
-    /// Returns `chase` with the target of its last CNAME rewritten, if a rule matches it.
+    /// Returns `chase` with the target of its last CNAME rewritten, if a rewrite rule matches it.
     fn redirect(&self, mut chase: Chase) -> Chase {
         let other = match chase.kind {
             ChaseKind::Alias => redirect(self.reverts, &chase.target),
@@ -74,7 +74,8 @@ impl StageRunner<'_> {
         chase
     }
 
-    /// Resolves the target of a partial response, and combines both responses.
+    /// Resolves the CNAME or referral target of a partial response, and combines that response with
+    /// the one for the target.
     fn chase_target(&self, plugin: &'static str, chase: Chase, out: &mut Vec<u8>) -> QueryProgress {
         let Chase {
             reply,

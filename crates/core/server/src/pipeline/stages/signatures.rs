@@ -30,6 +30,6 @@ impl StageRunner<'_> {
     }
 }
 
-/// The age after which a query requests no more signatures. It includes any time spent waiting for
-/// sources.
+/// The age after which a query fails instead of waiting for more DNSSEC signatures. It includes any
+/// time spent waiting for record sources to load.
 const MAX_WAIT: Duration = Duration::from_secs(5);

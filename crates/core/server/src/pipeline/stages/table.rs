@@ -34,7 +34,7 @@ impl StageRunner<'_> {
     }
 
     /// Answers from the record table. Returns `None` to fall through to the next stage. An unknown
-    /// name gets the `denial` of an earlier stage, if there is one.
+    /// name gets `denial`, the negative response of an earlier stage, if there is one.
     pub(super) fn run_local(
         &self,
         denial: Option<&(&'static str, DecodedReply)>,
@@ -140,7 +140,8 @@ impl StageRunner<'_> {
         Done(QueryOutcome::answered(plugin, Rcode::NOERROR))
     }
 
-    /// Answers for an unknown name that does not fall through.
+    /// Answers a query for a name that is not in the record table and does not fall through to the
+    /// next directive.
     pub(super) fn answer_unknown(
         &self,
         layer: &LocalLayer,

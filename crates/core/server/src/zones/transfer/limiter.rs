@@ -23,7 +23,8 @@ pub struct TransferLimiter {
 pub(super) struct TransferPermit {
     _global: OwnedSemaphorePermit,
     _per_client: OwnedSemaphorePermit,
-    /// Keeps the client's semaphore alive, because the limiter holds only a weak reference.
+    /// Keeps the client's semaphore alive, because the transfer limiter holds only a weak
+    /// reference.
     _client: Arc<Semaphore>,
 }
 

@@ -23,8 +23,8 @@ pub(crate) struct OutgoingTransfer {
     signing: Option<ResponseSigner>,
 }
 
-/// An iterator over the messages of a transfer that holds a permit. Dropping it records the
-/// transfer's result in the metrics.
+/// An iterator over the messages of an outgoing zone transfer, which holds a concurrency permit.
+/// Dropping it records the transfer's result in the metrics.
 pub(crate) struct TransferMessages {
     transfer: Box<OutgoingTransfer>,
     /// The first message, until it is returned.

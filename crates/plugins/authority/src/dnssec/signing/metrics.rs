@@ -25,9 +25,9 @@ pub(super) struct SigningMetrics {
 
 /// One signature cache's contribution to its server's entry gauge, which is withdrawn on drop.
 pub(super) struct CacheEntriesGauge {
-    /// The server's total.
+    /// The gauge of the total number of signature cache entries for this `server` label.
     gauge: IntGauge,
-    /// This cache's current contribution.
+    /// The number of entries that this cache currently contributes to the shared gauge.
     own: AtomicI64,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct CacheEntriesGauge {
 #[derive(Clone)]
 pub(super) struct SignatureExpiryGauges {
     family: IntGaugeVec,
-    /// The live series. Several blocks may share one zone's series.
+    /// The exported time series, by zone apex. Several server blocks may share one zone's series.
     series: Arc<Mutex<BTreeMap<Name, Weak<ExpirySeriesGuard>>>>,
 }
 
@@ -46,7 +46,7 @@ pub(super) struct ExpirySeriesGuard {
 }
 
 impl SigningMetrics {
-    /// Creates the families and adds them to a registry.
+    /// Creates the DNSSEC signing metrics and adds them to `registry`.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counter = |name: &str, help: &str, label: &str| {
             let counter = IntCounterVec::new(Opts::new(name, help), &[label])?;

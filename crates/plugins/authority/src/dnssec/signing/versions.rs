@@ -31,8 +31,8 @@ impl SignedVersions {
         }
     }
 
-    /// Publishes each new version to `transferred`, after signing the zones that lie below a name
-    /// in `within`.
+    /// Publishes each new zone version to `transferred`, after signing the zones that lie below a
+    /// name in `within`.
     pub(super) async fn run(
         self: Arc<Self>,
         within: Arc<[Name]>,

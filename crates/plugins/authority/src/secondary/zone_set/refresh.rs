@@ -24,12 +24,12 @@ use crate::secondary::schedule::RefreshSchedule;
 
 /// The state of the task that keeps one secondary zone up to date.
 struct RefreshTask<'c> {
-    /// The set that the zone belongs to.
+    /// The group of secondary zones, all with the same primaries, that this zone belongs to.
     set: &'c SecondaryZoneSet,
     apex: &'c Name,
     /// The last version that was loaded, even if it has expired.
     zone: Option<Arc<Zone>>,
-    /// Whether the store lacks this version of the zone.
+    /// Whether this version of the zone has yet to be saved to the on-disk store.
     is_unsaved: bool,
     /// Whether the zone came from other primaries, so that its serial cannot be compared with those
     /// of the current ones.
@@ -53,7 +53,7 @@ struct RefreshOutcome {
     others: Option<RefreshError>,
 }
 
-/// Keeps the zone `apex` of a set up to date, and refreshes it early when `wake` is signaled. Runs
+/// Keeps the secondary zone `apex` up to date, and refreshes it early when `wake` is signaled. Runs
 /// until the future is dropped.
 pub(super) async fn run(set: &SecondaryZoneSet, apex: &Name, wake: &Notify) {
     let mut task = RefreshTask {

@@ -53,7 +53,8 @@ pub(super) fn read(words: &mut ArgumentCursor<'_>) -> Result<OptionRewrite, Conf
     Ok(OptionRewrite { code, action, data })
 }
 
-/// Reads the code of an option, in any of Go's notations.
+/// Parses an EDNS option code, written in any of Go's integer notations, such as decimal or `0x`
+/// hex.
 fn read_code(words: &mut ArgumentCursor<'_>) -> Result<u16, ConfigError> {
     let token = words.expect()?;
     let code = portolan_gotemplate::parse_integer(&token.text);

@@ -22,7 +22,8 @@ pub(super) fn is_external_dns(container: YamlNode<'_>) -> anyhow::Result<bool> {
     Ok(image == Some("external-dns") || has_provider && has_source)
 }
 
-/// Reads the flags and variables of a container.
+/// Reads the external-dns flags and environment variables from a Kubernetes container
+/// specification.
 pub(super) fn read(
     container: YamlNode<'_>,
     flags: &mut ExternalDnsFlags,
@@ -51,7 +52,8 @@ pub(super) fn read_variables(
     Ok(())
 }
 
-/// Returns `command` without the program, and `args`.
+/// Returns a container's command-line arguments: its `command` without the program name, followed
+/// by its `args`.
 fn arguments(container: YamlNode<'_>) -> anyhow::Result<Vec<&str>> {
     let command = container.at("command")?.texts().into_iter().skip(1);
     Ok(command.chain(container.at("args")?.texts()).collect())

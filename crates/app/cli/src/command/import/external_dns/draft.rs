@@ -27,10 +27,10 @@ pub(super) struct CorefileDraft {
 #[derive(Default)]
 pub(super) struct PropertyLines(Vec<String>);
 
-/// The name of the publisher in the overlay of the Kubernetes deployment.
+/// The name that the `publish` directive has in the overlay of Portolan's Kubernetes deployment.
 pub(super) const PUBLISHER: &str = "public";
 
-/// The variable that holds the token or the key of that publisher.
+/// The environment variable that holds the token or key of the generated `publish` directive.
 pub(super) const SECRET_VARIABLE: &str = "PORTOLAN_PUBLIC_SECRET";
 
 impl CorefileDraft {
@@ -39,13 +39,14 @@ impl CorefileDraft {
         self.notes.push(text.into());
     }
 
-    /// Adds a note about a setting whose loss may publish more names, and puts the publisher into
-    /// dry-run mode.
+    /// Adds a note about an untranslated setting without which more names may be published, and
+    /// puts the generated `publish` directive into dry-run mode.
     pub(super) fn hold(&mut self, text: impl Into<String>) {
         self.holds.push(text.into());
     }
 
-    /// Reports a field that refers to settings in the cluster.
+    /// Notes that `field` refers to settings in the Kubernetes cluster, which the import cannot
+    /// read, and turns on dry-run mode.
     pub(super) fn hold_for_unread(&mut self, field: &str) {
         self.hold(format!(
             "{field} is not read. If it sets filters, repeat the import with those filters as \
@@ -133,7 +134,8 @@ impl PropertyLines {
     }
 }
 
-/// Joins words, and quotes those that need it. [`super::flags`] refuses what quotes cannot hold.
+/// Joins words into a Corefile line, quoting those that need it. [`super::flags`] has already
+/// rejected values that cannot be quoted.
 fn words(words: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/=".contains(c);
     let quoted = words.into_iter().map(|word| match word.as_ref() {

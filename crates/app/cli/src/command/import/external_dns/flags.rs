@@ -7,9 +7,11 @@ use anyhow::{Context as _, bail, ensure};
 
 /// The external-dns flags that have not been translated yet.
 pub(super) struct ExternalDnsFlags {
-    /// The values by name, without dashes. A flag without a value has `None`.
+    /// The values of each flag, by flag name without the leading dashes. An occurrence without a
+    /// value is `None`.
     given: BTreeMap<String, Vec<Option<String>>>,
-    /// The variables of external-dns. One whose value is kept in the cluster has `None`.
+    /// The environment variables of external-dns. The value is `None` if it is stored in the
+    /// Kubernetes cluster, such as in a Secret.
     variables: BTreeMap<String, Option<String>>,
     /// The environment of this process, which supplies the values that the input lacks.
     environment: BTreeMap<String, String>,
@@ -17,7 +19,8 @@ pub(super) struct ExternalDnsFlags {
 
 const VARIABLE_PREFIX: &str = "EXTERNAL_DNS_";
 
-/// Variables whose names end in these are never substituted.
+/// The name suffixes of environment variables that hold secrets. Such variables are never
+/// substituted into flag values.
 const SECRET_SUFFIXES: [&str; 5] = ["SECRET", "TOKEN", "KEY", "PASSWORD", "_PAT"];
 
 const MAX_VALUE_LENGTH: usize = 4_096;
@@ -146,7 +149,7 @@ impl ExternalDnsFlags {
         self.take(name)?.map(parse).transpose()
     }
 
-    /// Returns the names of the flags that are left.
+    /// Returns the names of the flags that have not been translated.
     pub(super) fn into_names(self) -> impl Iterator<Item = String> {
         let given = self.given.into_iter();
         given.filter(|it| !it.1.is_empty()).map(|it| it.0)
@@ -203,7 +206,7 @@ impl ExternalDnsFlags {
     }
 }
 
-/// Returns whether a text can be the name of a flag, and so can be shown.
+/// Returns whether `text` looks like a flag name, and so is safe to show in messages.
 pub(super) fn is_flag_name(text: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     (1..=64).contains(&text.len()) && text.chars().all(is_allowed)

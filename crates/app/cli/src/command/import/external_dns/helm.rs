@@ -8,7 +8,8 @@ use super::draft::CorefileDraft;
 use super::flags::{ExternalDnsFlags, is_flag_name};
 use super::node::YamlNode;
 
-/// The values that become flags. A list repeats its flag.
+/// The Helm values that become external-dns flags, each with its flag. A list value yields the flag
+/// once for each item.
 const FLAGS: &[(&str, &str)] = &[
     ("provider", "provider"),
     ("provider.name", "provider"),

@@ -116,7 +116,7 @@ const NOT_NEEDED_PREFIXES: &[&str] = &[
     "traefik-",
 ];
 
-/// Reports the flags that are left.
+/// Adds notes to the Corefile draft about the external-dns flags that were not translated.
 pub(super) fn report(mut flags: ExternalDnsFlags, draft: &mut CorefileDraft) {
     for (name, remedy) in FILTERS {
         if flags.discard(name) {

@@ -8,7 +8,7 @@ use super::flags::ExternalDnsFlags;
 use super::node::YamlNode;
 use super::{container, helm};
 
-/// The description of one instance of external-dns.
+/// The part of a YAML manifest that configures one instance of external-dns.
 #[derive(Clone, Copy)]
 enum ExternalDnsInstance<'d> {
     Values(YamlNode<'d>),
@@ -24,7 +24,7 @@ const CONTAINER_PATHS: [&str; 3] = [
     "spec.jobTemplate.spec.template.spec.containers",
 ];
 
-/// Reads the one instance that a file describes.
+/// Reads the settings of the single external-dns instance that a YAML file describes.
 pub(super) fn read(
     text: &str,
     flags: &mut ExternalDnsFlags,
@@ -82,7 +82,8 @@ fn find<'d>(
     Ok(())
 }
 
-/// Parses each document of a stream. `---` at the start of a line always begins one.
+/// Parses each document of a multi-document YAML text. `---` at the start of a line always begins a
+/// new document.
 fn documents(text: &str) -> anyhow::Result<Vec<YamlDocument<'_>>> {
     let starts = text.match_indices("\n---").map(|(at, _)| at + 1);
     let is_marker = |at: &usize| {

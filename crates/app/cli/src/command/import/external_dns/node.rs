@@ -2,7 +2,7 @@
 
 use portolan_yaml::{NodeId, TooComplexError, YamlDocument};
 
-/// A node of a document. A missing node has no text, items or entries.
+/// A node of a YAML document, which may be absent. An absent node has no text, items or entries.
 #[derive(Clone, Copy)]
 pub(super) struct YamlNode<'d> {
     document: &'d YamlDocument<'d>,

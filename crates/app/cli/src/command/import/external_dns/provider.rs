@@ -8,7 +8,8 @@ use portolan_publish::PublishProvider;
 use super::draft::{CorefileDraft, PUBLISHER, SECRET_VARIABLE};
 use super::flags::ExternalDnsFlags;
 
-/// Writes the arguments of `publish`, and the properties of its provider.
+/// Translates the provider flags of external-dns into the arguments and provider-specific
+/// properties of the `publish` directive.
 pub(super) fn translate(
     flags: &mut ExternalDnsFlags,
     draft: &mut CorefileDraft,

@@ -103,11 +103,12 @@ fn ownership(
     Ok(())
 }
 
-/// Returns an owner that differs for instances with different ownership records.
+/// Returns the owner ID for `publish`, which differs between external-dns instances whose ownership
+/// TXT records differ.
 ///
-/// Two clusters may share the owner `default` in a zone if their prefixes differ. With the same
-/// new owner they would delete each other's records. The readable part loses case and punctuation,
-/// so a hash is added unless it is just the old owner. The hash is the same in every release.
+/// Two clusters may share the owner `default` in a zone if their prefixes differ. With the same new
+/// owner they would delete each other's records. The readable part loses case and punctuation, so a
+/// hash is added unless it is just the old owner. The hash is the same in every release.
 fn new_owner(old: &str, affixes: &[String]) -> String {
     let affix = affixes
         .iter()

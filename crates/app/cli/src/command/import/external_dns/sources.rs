@@ -5,7 +5,7 @@ use anyhow::ensure;
 use super::draft::CorefileDraft;
 use super::flags::ExternalDnsFlags;
 
-/// The sources of external-dns, and the kinds that they read.
+/// The `--source` values of external-dns, each with the Kubernetes resource kind that it reads.
 const SOURCES: [(&str, &str); 9] = [
     ("ingress", "Ingress"),
     ("service", "Service"),
@@ -18,7 +18,7 @@ const SOURCES: [(&str, &str); 9] = [
     ("node", "Node"),
 ];
 
-/// Single-valued flags that map directly to a property.
+/// The single-valued external-dns flags that map directly to a property of `k8s_gateway`.
 const SINGLE_VALUE_FLAGS: [(&str, &str); 5] = [
     ("kubeconfig", "kubeconfig"),
     ("label-filter", "labels"),
